@@ -176,7 +176,7 @@ func TestLiteTopicsAreDeliveredInOrderToTheirSubscribers(t *testing.T) {
 	c.ok(code.AckMessage, old, nil)
 	c.expect(32, "")
 	c.change(0, true, "a:0")
-	c.expect(32, "a:0*1 a:1")
+	c.expect(32, "a:0*1 a:1*1")
 	c.ack("a:0", "a:1")
 	c.expect(32, "a:2")
 	c.ack("a:2", "a:2", "b:0")

@@ -146,14 +146,17 @@ func (r batchRound) play(t *testing.T, c batchConsumer) {
 var batchHistories = map[string][]batchRound{
 	"the first fails": {
 		{want: "a b c", acks: "b c", fails: "a"},
-		{want: "a*1 b c", acks: "b c", fails: "a"},
-		{want: "a*2 b c", acks: "b c", fails: "a"},
-		{want: "a*3 b c", acks: "a b c"},
+		{want: "a*1 b*1 c*1", acks: "b c", fails: "a"},
+		{want: "a*2 b*2 c*2", acks: "b c", fails: "a"},
+		{want: "a*3 b*2 c*2", acks: "a b c"},
 	},
 	"the first is put off": {
 		{want: "a b c", acks: "b c", putOff: "a"},
-		{want: "a b c", acks: "b c", putOff: "a"},
-		{want: "a b c", acks: "a b c"},
+		{want: "a b*1 c*1", acks: "b c", putOff: "a"},
+		{want: "a b*2 c*2", acks: "b c", putOff: "a"},
+		{want: "a b*2 c*2", acks: "b c", putOff: "a"},
+		{max: 1, want: "a", acks: "a"},
+		{want: "b*2 c*2", acks: "b c"},
 	},
 	"the others are given up with one that is put off": {
 		{want: "a b c", fails: "b c", putOff: "a"},
@@ -162,31 +165,31 @@ var batchHistories = map[string][]batchRound{
 	},
 	"a repetition is not acknowledged": {
 		{want: "a b c", acks: "b", fails: "a c"},
-		{want: "a*1 b c*1", fails: "a b c"},
-		{want: "a*2 b c*2", acks: "a b c"},
+		{want: "a*1 b*1 c*1", fails: "a b c"},
+		{want: "a*2 b*2 c*2", fails: "a b c"},
+		{want: "a*3 b*2 c*3", acks: "a b c"},
 	},
 	"a smaller batch leaves it out": {
 		{want: "a b c", acks: "b", fails: "a c"},
 		{max: 1, want: "a*1", acks: "a"},
-		{want: "b c*1", acks: "b c"},
+		{want: "b*1 c*1", acks: "b c"},
 	},
 	"every repetition fails": {
 		{want: "a b c", acks: "b", fails: "a c"},
-		{max: 2, want: "a*1 b", acks: "a", fails: "b"},
-		{max: 1, want: "b*1", fails: "b"},
+		{max: 2, want: "a*1 b*1", acks: "a", fails: "b"},
 		{max: 1, want: "b*2", fails: "b"},
 		{want: "c*1", acks: "c"},
 	},
 	"the last has become a dead letter": {
 		{want: "a b c", acks: "b", fails: "a c"},
-		{want: "a*1 b c*1", fails: "a c", acks: "b"},
-		{want: "a*2 b c*2", fails: "a c", acks: "b"},
-		{want: "a*3 b c*3", acks: "b c", fails: "a"},
-		{want: "a*4 b", acks: "a b"},
+		{want: "a*1 b*1 c*1", fails: "a c", acks: "b"},
+		{want: "a*2 b*2 c*2", fails: "a c", acks: "b"},
+		{want: "a*3 b*2 c*3", acks: "b c", fails: "a"},
+		{want: "a*4 b*2", acks: "a b"},
 	},
 }
 
-func TestOrderedMessageIsNotChargedForItsNeighbors(t *testing.T) {
+func TestOrderedMessageIsNoDeadLetterForItsNeighbors(t *testing.T) {
 	for kind, start := range batchConsumers {
 		for name, rounds := range batchHistories {
 			t.Run(kind+"/"+name, func(t *testing.T) {
@@ -212,8 +215,7 @@ func TestQueueGoesOnAfterAnAcknowledgedMessageHasUsedUpItsAttempts(t *testing.T)
 				c.fill("a b c")
 				for _, r := range []batchRound{
 					{max: 2, want: "a b", acks: "b", fails: "a"},
-					{want: "a*1 b", acks: "a", fails: "b"},
-					{want: "b*1", fails: "b"},
+					{want: "a*1 b*1", acks: "a", fails: "b"},
 					{want: "b*2", fails: "b"},
 					{want: "c"},
 				} {
@@ -224,17 +226,21 @@ func TestQueueGoesOnAfterAnAcknowledgedMessageHasUsedUpItsAttempts(t *testing.T)
 	}
 }
 
-func TestLiteTopicRemembersAnEarlierAckThroughARestart(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		b := startBroker(t, nil)
-		c := newLiteConsumer(b)
-		c.fill("a b c")
-		for _, r := range batchHistories["a repetition is not acknowledged"] {
-			r.play(t, c)
-			b.restart()
-			c.moveTo(b)
-		}
-	})
+func TestEarlierAckOutlastsARestart(t *testing.T) {
+	for kind, start := range batchConsumers {
+		t.Run(kind, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startBroker(t, nil)
+				c := start(b)
+				c.fill("a b c")
+				for _, r := range batchHistories["a repetition is not acknowledged"] {
+					r.play(t, c)
+					b.restart()
+					c.moveTo(b)
+				}
+			})
+		})
+	}
 }
 
 func TestKeyIsNotChargedForAnotherKey(t *testing.T) {
@@ -252,7 +258,7 @@ func TestKeyIsNotChargedForAnotherKey(t *testing.T) {
 	})
 }
 
-func TestAcknowledgedMessageIsNotChargedAfterAFailover(t *testing.T) {
+func TestEarlierAckOutlastsAFailover(t *testing.T) {
 	rounds := batchHistories["a repetition is not acknowledged"]
 	for kind, start := range batchConsumers {
 		for before := 1; before < len(rounds); before++ {
@@ -276,19 +282,57 @@ func TestAcknowledgedMessageIsNotChargedAfterAFailover(t *testing.T) {
 	}
 }
 
-func TestMessageWhoseAckIsAlwaysLateIsNotCharged(t *testing.T) {
+func TestLateAckIsDurable(t *testing.T) {
+	mishaps := map[string]func(t *testing.T) (first *testBroker, next func() *testBroker){
+		"restart": func(t *testing.T) (*testBroker, func() *testBroker) {
+			b := startBroker(t, nil)
+			return b, func() *testBroker {
+				b.restart()
+				return b
+			}
+		},
+		"failover": func(t *testing.T) (*testBroker, func() *testBroker) {
+			g := startGroup(t, nil)
+			return g.master, func() *testBroker {
+				g.master.stop()
+				g.replica.until("it is master", func() bool { return g.replica.journal.Accepting() != nil })
+				return g.replica
+			}
+		},
+	}
+	for kind, start := range batchConsumers {
+		for name, mishap := range mishaps {
+			t.Run(kind+"/"+name, func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) {
+					first, next := mishap(t)
+					c := start(first)
+					c.fill("a b")
+					c.receive(32)
+					ackLate := c.deferAck("b")
+					c.giveBack("a b", false)
+					batchRound{want: "a*1 b*1", fails: "a b"}.play(t, c)
+					ackLate()
+					c.moveTo(next())
+					batchRound{want: "a*2 b*2", fails: "a b"}.play(t, c)
+					batchRound{want: "a*3 b*2", acks: "a b"}.play(t, c)
+				})
+			})
+		}
+	}
+}
+
+// Without retries, no count both shows a repetition and keeps a proxy from making a dead letter.
+func TestAcknowledgedMessageIsNotRepeatedWithoutRetries(t *testing.T) {
 	for kind, start := range batchConsumers {
 		t.Run(kind, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				c := start(startBroker(t, nil))
-				c.fill("a b")
-				c.receive(32)
-				for _, want := range []string{"a*1 b*1", "a*2 b*1", "a*3 b*1"} {
-					ackLate := c.deferAck("b")
-					c.giveBack("a b", false)
-					check.Equal(t, "received", c.receive(32), want)
-					ackLate()
-				}
+				b := startBroker(t, nil)
+				c := start(b)
+				b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil,
+					&body.SubscriptionGroupConfig{GroupName: "G", ConsumeEnable: true})
+				c.fill("a b c")
+				batchRound{want: "a b c", acks: "b", fails: "c", putOff: "a"}.play(t, c)
+				batchRound{want: "a c", acks: "a c"}.play(t, c)
 			})
 		})
 	}

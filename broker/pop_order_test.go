@@ -36,7 +36,7 @@ func TestPopInOrder(t *testing.T) {
 	b.pop("", popOrdered("4"))
 	b.skip(popInvisible)
 	got = b.pop("b c", popOrdered("5"))
-	b.equal("redelivery", got[0].header.OrderCountInfo, "0 qo0%1 1;0 0 0")
+	b.equal("redelivery", got[0].header.OrderCountInfo, "0 qo0%1 1;0 qo0%2 1;0 0 1")
 	b.client.ok(code.BatchAckMessage, nil, batchAckOf(got...))
 	b.ack(b.pop("d", popOrdered("6"), popAtMost(1))...)
 	b.pop("e", popOrdered("7"))

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
@@ -32,6 +33,7 @@ type Store interface {
 	Defer(t store.Task)
 	Deleted(phy int64) bool
 	Dispatched() int64
+	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	Read(p *store.Plan, q *queue.Queue, offset int64, lim store.Limits, f store.Filter, hot bool) error
 	TimeAt(q *queue.Queue, offset int64) int64

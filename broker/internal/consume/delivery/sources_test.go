@@ -270,10 +270,10 @@ var orderedCases = map[string]func(f *fixture, first *reply){
 		f.pass(time.Second)
 		f.pop(9).is("b*")
 	},
-	"an ack out of sequence is repeated without a count": func(f *fixture, first *reply) {
+	"an ack out of sequence is repeated with a count": func(f *fixture, first *reply) {
 		first.ack(1)
 		f.pass(time.Second)
-		f.pop(9).is("a* b")
+		f.pop(9).is("a* b*")
 	},
 	"a smaller batch leaves the count of the rest": func(f *fixture, _ *reply) {
 		f.pass(time.Second)

@@ -263,7 +263,7 @@ func TestOrderedPop(t *testing.T) {
 		f.call.MayBlock = true
 		third := f.pop(ordered("3")).is("b c")
 		check.Equal(t, "redeliveries", fmt.Sprint(third.Messages[0].Redeliveries, third.Messages[1].Redeliveries),
-			"2 0")
+			"2 1")
 		check.Equal(t, "pop time", third.PopTimeMs, waiting.PopTimeMs+1)
 		check.Equal(t, "retry copies", len(f.Messages(retryV1, 0)), 0)
 	})
@@ -291,7 +291,7 @@ func TestOrderedPop(t *testing.T) {
 			return nil
 		})
 		r := f.pop(ordered("1")).is("a b")
-		check.Equal(t, "redeliveries", fmt.Sprint(r.Messages[0].Redeliveries, r.Messages[1].Redeliveries), "2 1")
+		check.Equal(t, "redeliveries", fmt.Sprint(r.Messages[0].Redeliveries, r.Messages[1].Redeliveries), "2 2")
 	})
 	scenario(t, "waits a second for the first try of its attempt", func(_ *testing.T, f *fixture) {
 		f.send("a")

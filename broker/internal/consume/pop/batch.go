@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -26,6 +27,9 @@ func (m *master) batchLocked() *batch {
 
 // proposeLocked adds an operation to the open batch, which keeps its strings.
 func (m *master) proposeLocked(op lease.Op) {
+	if op.Kind == lease.Remember && m.Store.Level() < format.Level8 {
+		return
+	}
 	b := m.batchLocked()
 	b.ops = append(b.ops, op)
 	b.logClock = true

@@ -25,7 +25,7 @@
 // An ordered pop takes from one random queue, so that a failing message holds up no other queue. A
 // pop that repeats an attempt id gets the same messages. After a redelivery, an older receipt
 // handle counts only for the first unacknowledged message. The acknowledged messages that a redelivery
-// repeats keep their number of attempts (take_again.go).
+// repeats never reach the number of attempts that makes a dead letter (take_again.go).
 //
 // The ordered pops of a group with order.by=key take from the lines of their keys (take_lines.go).
 // Those lines are part of the table, so a failover keeps each key's order. The members of a

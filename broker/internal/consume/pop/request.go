@@ -208,13 +208,13 @@ func (r *request) Settle(abandoned bool) {
 		if !ok || !p.claim.Granted {
 			continue
 		}
-		if p.mayBeFirstFailure && l.Redeliveries > 0 {
+		if p.mayBeFirstFailure && l.Redeliveries > 0 && !l.WasAcked {
 			m.Stats.FailedFirst(r.Group, r.Topic)
 		}
 		if abandoned { // The next tick appends this.
 			m.proposeLocked(l.OpFor(lease.Suspend, m.now()))
 		} else {
-			r.addMessage(p, l.Redeliveries)
+			r.addMessage(p, delivery.ShownRetries(l.Redeliveries, l.WasAcked, r.maxAttempts))
 		}
 	}
 }

@@ -23,6 +23,9 @@ func (r *request) redeliveriesLocked(k lease.Key, pos lease.Position) []lease.Le
 
 // prepareRedeliveryLocked proposes the operations that must precede an ordered take.
 func (m *master) prepareRedeliveryLocked(take *lease.Op, repeatsAttempt bool) {
+	for _, op := range m.planner.Remember(take.Key) {
+		m.proposeLocked(op)
+	}
 	if !repeatsAttempt {
 		for _, op := range m.planner.Spare(take.Key, take.Now) {
 			m.proposeLocked(op)

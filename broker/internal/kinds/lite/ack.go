@@ -46,7 +46,7 @@ func (m *master) settle(op lmq.Op, done journal.WaiterFunc) {
 }
 
 // Ack acknowledges a message of a lite topic, and completes when that is confirmed. An ack for a
-// delivery that is no longer open succeeds without an effect.
+// delivery that is no longer open succeeds too, and only keeps its message from becoming a dead letter.
 func (s *Service) Ack(ack *brokerapi.Ack, name string, done brokerapi.Completion[brokerapi.AckResult]) error {
 	m, err := s.accepting()
 	if err != nil {
@@ -54,7 +54,9 @@ func (s *Service) Ack(ack *brokerapi.Ack, name string, done brokerapi.Completion
 	}
 	op, err := m.resolve(lmq.Ack, ack, name)
 	if err == nil {
-		if m.Table.NoteAck(op.GroupKey, &lmq.Item{Name: name, Offset: ack.Offset, PopTime: ack.PopTimeMs}) {
+		item := lmq.Item{Name: name, Offset: ack.Offset, PopTime: ack.PopTimeMs}
+		if m.Table.IsFirstAck(op.GroupKey, &item) {
+			op.Items = append(op.Items[:0], item)
 			m.Stats.AckedLite(ack.Group, ack.Topic)
 		}
 		m.settle(op, func(err error) {

@@ -155,7 +155,7 @@ func (p *pop) Settle(abandoned bool) {
 	m := p.m
 	undo := lmq.Op{Kind: lmq.Suspend, GroupKey: p.who.GroupKey}
 	p.Result.Messages = make([]brokerapi.PoppedMessage, 0, len(p.picks))
-	m.Table.Release(p.claims, p.Result.PopTimeMs, func(claim int, offset, redeliveries int64) {
+	m.Table.Release(p.claims, p.Result.PopTimeMs, func(claim int, offset, redeliveries int64, wasAcked bool) {
 		i := slices.IndexFunc(p.picks, func(p pick) bool { return p.claim == claim && p.offset == offset })
 		if i < 0 { // An earlier take of this pop time was confirmed late.
 			return
@@ -166,7 +166,8 @@ func (p *pop) Settle(abandoned bool) {
 			m.Stats.FailedFirst(p.Group, p.Parent)
 		}
 		pick := p.picks[i]
-		message := brokerapi.PoppedMessage{Record: p.records[pick.start:pick.end], Redeliveries: int32(redeliveries)}
+		shown := delivery.ShownRetries(redeliveries, wasAcked, p.maxAttempts)
+		message := brokerapi.PoppedMessage{Record: p.records[pick.start:pick.end], Redeliveries: int32(shown)}
 		message.Handle.Offset = offset
 		if abandoned {
 			item := lmq.Item{Name: c.Name, Offset: offset, PopTime: p.Result.PopTimeMs}

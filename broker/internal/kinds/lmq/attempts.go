@@ -3,8 +3,9 @@ package lmq
 import "slices"
 
 // A redelivery repeats all messages behind the first open one of a lease, also those that were acknowledged.
-// It must not use up their attempts. No operation depends on the counts and no digest covers them, so it does
-// no harm that a replica of 0.7.0 counts every redelivery.
+// It counts for those too, because applications look for duplicates by the count. The table therefore remembers
+// their acks, so that the master can keep them from becoming dead letters. No operation depends on the counts
+// and no digest covers them.
 
 // wasAcked reports whether the consumer has acknowledged a delivery of the message.
 func (h *held) wasAcked() bool { return h.flags&(acked|ackedBefore) != 0 }
@@ -17,15 +18,14 @@ func (h *held) lastingFlags() heldFlags {
 	return 0
 }
 
-// isSpared reports whether the next delivery of a message is free: it was put off, or it comes again only
-// because of first, the first message of its lease.
+// isSpared reports whether the next delivery of a message is free: it was put off, or it is not acknowledged
+// and first, the first message of its lease, was put off.
 func (h *held) isSpared(first *held) bool {
-	if h.flags&suspended != 0 {
+	if h.flags&(suspended|acked) == suspended {
 		return true
 	}
 	firstIsPutOff := first.flags&(delivered|suspended) == delivered|suspended
-	hasNotFailed := h.wasAcked() || firstIsPutOff
-	return h.offset != first.offset && hasNotFailed
+	return firstIsPutOff && !h.wasAcked()
 }
 
 // nextCount returns the number of earlier attempts that the next delivery of a message has.
@@ -44,33 +44,53 @@ func (c *Claim) find(offset int64) *held {
 	return nil
 }
 
-// IsSpent reports whether a message is acknowledged and has no attempt left. The Take must pass over it,
-// because a proxy would make it a dead letter.
+// IsSpent reports whether the Take must pass over an acknowledged message, and not repeat it. The cases are:
+//
+//   - The first one of a lease, if it has just failed at its last attempt.
+//   - One whose first ack came after its last attempt, as that of a proxy for a dead letter does.
+//   - Every one in a group without retries, because a proxy would make a dead letter of any repetition.
 func (c *Claim) IsSpent(offset, maxAttempts int64, repeatsAttempt bool) bool {
 	h := c.find(offset)
-	return h != nil && h.wasAcked() && h.nextCount(&c.held[0], repeatsAttempt) >= maxAttempts
+	if h == nil || !h.wasAcked() {
+		return false
+	}
+	hasFailed := h.flags&(delivered|suspended|acked) == delivered && !repeatsAttempt
+	isExhausted := h == &c.held[0] && hasFailed && h.redeliveries+1 >= maxAttempts
+	isGivenUp := h.flags&ackedBefore == 0 && h.redeliveries >= maxAttempts
+	return isExhausted || isGivenUp || maxAttempts == 1
 }
 
 // IsFirstFailure reports whether the Take of a claim, which has given a message a count, is the first to charge it.
 func (c *Claim) IsFirstFailure(offset, redeliveries int64) bool {
 	h := c.find(offset)
-	return h != nil && h.redeliveries == 0 && redeliveries > 0
+	return h != nil && h.redeliveries == 0 && redeliveries > 0 && !h.wasAcked()
 }
 
-// NoteAck takes note of an ack on the master, and reports whether it is the first for its message. An ack that a
-// redelivery has overtaken ends no lease and is not logged, but it must keep its message from becoming a dead letter.
-func (t *Table) NoteAck(k GroupKey, item *Item) (isFirst bool) {
+// IsFirstAck reports whether an ack is the first for a message that is still leased.
+func (t *Table) IsFirstAck(k GroupKey, item *Item) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	g := t.groups[k]
 	if g == nil {
 		return false
 	}
-	l := t.leases[readerKey{t.findLite(g.parent, item.Name), g.id}]
-	h := l.find(item.Offset)
-	if h == nil || h.wasAcked() || item.PopTime > l.popTime {
-		return false
+	_, h := t.findUnacked(g, item)
+	return h != nil
+}
+
+// findUnacked returns the leased message of which an item names any delivery, unless one was acknowledged.
+func (m *memory) findUnacked(g *group, item *Item) (*lease, *held) {
+	l := m.leases[readerKey{m.findLite(g.parent, item.Name), g.id}]
+	if h := l.find(item.Offset); h != nil && !h.wasAcked() && item.PopTime <= l.popTime {
+		return l, h
 	}
-	h.flags |= ackedBefore
-	return true
+	return nil, nil
+}
+
+// rememberAck applies an ack that a redelivery has overtaken. It ends no lease.
+func (m *memory) rememberAck(g *group, item *Item) {
+	if l, h := m.findUnacked(g, item); h != nil {
+		h.flags |= ackedBefore
+		m.changed.add(l.key.queue)
+	}
 }

@@ -127,6 +127,9 @@ func (m *memory) addLease(l *lease) {
 func (t *Table) settleLocked(g *group, storeMs int64, op *Op, item *Item) {
 	l, h := t.findDelivery(g, item)
 	if h == nil {
+		if op.Kind == Ack {
+			t.rememberAck(g, item)
+		}
 		return
 	}
 	if op.Kind == Ack {

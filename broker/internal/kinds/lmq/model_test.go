@@ -208,7 +208,7 @@ func (w *world) pop(who Consumer, invisibleMs int64) bool {
 	op := Op{Kind: Take, GroupKey: who.GroupKey, PopTime: popTime, InvisibleMs: invisibleMs, Items: []Item{c.Item}}
 	op.Attempt = pick(w, []string{"", "x", "y"})
 	w.propose(op.Change(), func() {
-		w.master.Release([]Claim{c}, popTime, func(_ int, offset, _ int64) {
+		w.master.Release([]Claim{c}, popTime, func(_ int, offset, _ int64, _ bool) {
 			item := Item{Name: c.Name, Offset: offset, PopTime: popTime}
 			w.deliveries = append(w.deliveries, Op{Kind: Ack, GroupKey: who.GroupKey, Items: []Item{item}})
 		})

@@ -29,7 +29,8 @@ const (
 	// Take leases the Messages of each item to Client, and passes over the others below End. An item
 	// is void unless its Created, the group's Offset and the lease's PopTime are still as it says.
 	Take
-	// Ack acknowledges the message at each item's Offset, as it was delivered at its PopTime.
+	// Ack acknowledges the message at each item's Offset, as it was delivered at its PopTime. If it
+	// has been delivered again since, the ack is only remembered.
 	Ack
 	// Extend makes that message invisible for InvisibleMs from now on.
 	Extend

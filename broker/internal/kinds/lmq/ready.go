@@ -263,8 +263,11 @@ func (t *Table) ClaimAgain(who Consumer, attempt string) (claims []Claim) {
 }
 
 // Release ends claims. For those that a Take at popTime has leased, it calls granted with the index
-// of the claim and each message's number of earlier attempts. granted must not call the table.
-func (t *Table) Release(claims []Claim, popTime int64, granted func(claim int, offset, redeliveries int64)) {
+// of the claim, each message's number of earlier attempts, and whether one of those was acknowledged.
+// granted must not call the table.
+func (t *Table) Release(
+	claims []Claim, popTime int64, granted func(claim int, offset, redeliveries int64, wasAcked bool),
+) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range claims {
@@ -277,7 +280,7 @@ func (t *Table) Release(claims []Claim, popTime int64, granted func(claim int, o
 		if l := t.leases[k]; l != nil && l.popTime == popTime && t.entries.at(k.queue).created == claims[i].Created {
 			for _, h := range l.held {
 				if h.flags&delivered != 0 {
-					granted(i, h.offset, h.redeliveries)
+					granted(i, h.offset, h.redeliveries, h.wasAcked())
 				}
 			}
 		}

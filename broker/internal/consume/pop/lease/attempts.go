@@ -1,87 +1,86 @@
 package lease
 
 // A redelivery of an ordered batch repeats all messages behind its first open one, also those that were
-// acknowledged. It must not use up their attempts. A Table counts every redelivery of a lease that is not
-// suspended, so the master suspends those leases first. Replicas of all releases then derive the same counts.
+// acknowledged. It counts for those too, because applications look for duplicates by the count. The table
+// therefore remembers their acks, so that the master can keep them from becoming dead letters.
 
 // wasAcked reports whether the consumer has acknowledged a delivery of the message.
-func (h *heldMessage) wasAcked() bool { return h.ackedBefore || h.processed() }
+func (h *heldMessage) wasAcked() bool { return h.ackRemembered || h.ackedBefore || h.processed() }
 
-// isSpared reports whether the next delivery of a message is due to first, the first open one of its batch,
-// and not to a failure of its own.
-func (h *heldMessage) isSpared(first *heldMessage) bool {
-	if h.processed() {
-		return true
-	}
-	firstIsPutOff := first.current && first.suspended
-	hasNotFailed := h.wasAcked() || firstIsPutOff
-	return h != first && hasNotFailed
-}
-
-// eachOpen calls f for the messages of an ordered batch that a redelivery can have.
-func (p *Planner) eachOpen(k Key, f func(h *heldMessage, l Lease, spared bool)) {
+// openMessages returns the messages of an ordered batch that a redelivery can have.
+func (p *Planner) openMessages(k Key) (open []*heldMessage) {
 	q := p.table.queues[k]
-	if q == nil {
-		return
-	}
-	var first *heldMessage
-	for i := range q.held {
-		h := &q.held[i]
-		if h.acked {
-			continue
+	for i := 0; q != nil && i < len(q.held); i++ {
+		if h := &q.held[i]; !h.acked {
+			open = append(open, h)
 		}
-		if first == nil {
-			first = h
-		}
-		f(h, h.lease(q), h.isSpared(first))
 	}
+	return open
 }
 
-// Spare returns the operations that keep an ordered take from charging messages for their neighbors. They
-// must precede those of Reopen. A repeated attempt needs none, because it charges nothing.
-//
-// There are none while a lease of the queue runs, because they would end it. Only a repeated attempt can take then.
-func (p *Planner) Spare(k Key, now int64) (ops []Op) {
-	if q := p.table.queues[k]; q != nil && q.blockedUntil("") > now {
-		return nil
+// Remember returns the operations that log the acks which an ordered take is about to withdraw. They must
+// precede those of Reopen.
+func (p *Planner) Remember(k Key) (ops []Op) {
+	for _, h := range p.openMessages(k) {
+		if h.wasAcked() && !h.ackRemembered {
+			ops = append(ops, h.lease(p.table.queues[k]).OpFor(Remember, 0))
+		}
 	}
-	p.eachOpen(k, func(h *heldMessage, l Lease, spared bool) {
-		if !spared || h.suspended {
-			return
-		}
-		deadline := int64(AckedEarly + 1)
-		if h.extendedTo > now && !h.processed() { // That extension is not applied yet, and must void the take.
-			deadline = h.extendedTo
-		}
-		ops = append(ops, l.OpFor(Suspend, deadline))
-	})
 	return ops
 }
 
-// undecidedUntil returns the latest deadline among the extensions that an ack follows, while neither is applied.
-// Pops wait for them, because Spare must keep such an extension if the ack is lost, and must not renew it otherwise.
-func (q *queue) undecidedUntil() (until int64) {
-	for _, h := range q.held {
-		awaitsAck := h.ackSeen && h.deadline != AckedEarly
-		if awaitsAck && h.extendedTo > h.deadline {
-			until = max(until, h.extendedTo)
+func (t *Table) remember(op *Op) {
+	q := t.queues[op.Key]
+	if q == nil {
+		return
+	}
+	for offset := range op.Offsets.All() {
+		if h := q.findHeld(offset); h != nil && h.matches(op.PopTime) {
+			h.ackRemembered = true
 		}
 	}
-	return until
 }
 
-// Spent returns the acknowledged messages of an ordered batch that have no attempt left. The caller must end
-// them and not repeat them, because a proxy would make them dead letters.
+// Spare returns the operations that keep an ordered take from charging the unacknowledged messages behind one
+// that is put off. A repeated attempt needs none, because it charges nothing.
+//
+// There are none while a lease of the queue runs, because they would end it. Only a repeated attempt can take then.
+func (p *Planner) Spare(k Key, now int64) (ops []Op) {
+	open := p.openMessages(k)
+	firstIsPutOff := len(open) > 0 && open[0].current && open[0].suspended
+	q := p.table.queues[k]
+	if !firstIsPutOff || q.blockedUntil("") > now {
+		return nil
+	}
+	for _, h := range open {
+		if h.suspended || h.wasAcked() {
+			continue
+		}
+		deadline := int64(AckedEarly + 1)
+		if h.extendedTo > now { // That extension is not applied yet, and must void the take.
+			deadline = h.extendedTo
+		}
+		ops = append(ops, h.lease(q).OpFor(Suspend, deadline))
+	}
+	return ops
+}
+
+// Spent returns the acknowledged messages of an ordered batch that the caller must end and not repeat:
+//
+//   - The first one, if it has just failed at its last attempt.
+//   - One whose first ack came after its last attempt, as that of a proxy for a dead letter does.
+//   - Every one in a group without retries, because a proxy would make a dead letter of any repetition.
 func (p *Planner) Spent(k Key, attempt string, maxAttempts int64) (spent []Lease) {
-	p.eachOpen(k, func(h *heldMessage, l Lease, spared bool) {
-		used := h.redeliveries
-		if !spared && !h.suspended && !p.table.queues[k].repeats(attempt) {
-			used++
+	q := p.table.queues[k]
+	for i, h := range p.openMessages(k) {
+		hasFailed := h.current && !h.suspended && !h.processed() && !q.repeats(attempt)
+		isExhausted := i == 0 && hasFailed && h.redeliveries+1 >= maxAttempts
+		isGivenUp := h.processed() && !h.ackRemembered && h.redeliveries >= maxAttempts
+		hasNoAttempt := isExhausted || isGivenUp || maxAttempts == 1
+		if h.wasAcked() && hasNoAttempt {
+			spent = append(spent, h.lease(q))
 		}
-		if h.wasAcked() && used >= maxAttempts {
-			spent = append(spent, l)
-		}
-	})
+	}
 	return spent
 }
 

@@ -38,19 +38,19 @@ func withEarlyAck() (*Table, *Planner) {
 	return table, p
 }
 
-func TestAnEarlyAckIsSparedAfterASnapshot(t *testing.T) {
-	table, _ := withEarlyAck()
-	loaded := NewTable()
-	check.NoError(t, loaded.Decode(table.Encode(nil)))
-	p := NewPlanner(loaded)
+func TestAnEarlyAckOutlastsRedeliveriesAndSnapshots(t *testing.T) {
+	table, p := withEarlyAck()
 	for now := int64(20); now <= 60; now += 20 {
-		for _, op := range slices.Concat(p.Spare(plainKey, now), p.Reopen(plainKey)) {
-			loaded.Apply(&op)
+		for _, op := range slices.Concat(p.Remember(plainKey), p.Reopen(plainKey), []Op{*takeOfTwo(2, now)}) {
+			table.Apply(&op)
 		}
-		loaded.Apply(takeOfTwo(2, now))
+		check.NoError(t, table.Decode(table.Encode(nil)))
+		p = NewPlanner(table)
 	}
 	leases := p.Redeliveries(plainKey)
-	check.Equal(t, "counts", [2]int64{leases[0].Redeliveries, leases[1].Redeliveries}, [2]int64{3, 0})
+	check.Equal(t, "counts", [2]int64{leases[0].Redeliveries, leases[1].Redeliveries}, [2]int64{3, 3})
+	check.Equal(t, "acknowledged", [2]bool{leases[0].WasAcked, leases[1].WasAcked}, [2]bool{false, true})
+	check.Equal(t, "acks to log", len(p.Remember(plainKey)), 0)
 }
 
 // A pop that reads before its own first try is applied does not know that it repeats the attempt.
@@ -71,19 +71,4 @@ func TestSparingDoesNotCutARunningLease(t *testing.T) {
 	ack, _ := p.Acknowledge(p.Redeliveries(plainKey)[0])
 	table.Apply(&ack)
 	check.Equal(t, "blocked for others until", p.Position(plainKey, true, "b").BlockedUntil, 30)
-}
-
-func TestAPopWaitsForAnExtensionAndTheAckBehindIt(t *testing.T) {
-	table := NewTable()
-	table.Apply(takeOfTwo(0, 0))
-	p := NewPlanner(table)
-	blockedUntil := func() int64 { return p.Position(plainKey, true, "b").BlockedUntil }
-	second := p.Redeliveries(plainKey)[1]
-	extension := p.Extend(second, Extend, 100)
-	ack, _ := p.Acknowledge(second)
-	check.Equal(t, "while neither is applied", blockedUntil(), 100)
-	table.Apply(&extension)
-	check.Equal(t, "if the ack is lost", blockedUntil(), 100)
-	table.Apply(&ack)
-	check.Equal(t, "after the ack", blockedUntil(), 10)
 }

@@ -43,12 +43,20 @@ func (c *coder) bitmap(v *uint64) {
 	c.in.Require(*v != 0 || !c.decoding, "bitmap")
 }
 
-func (c *coder) flag(v *bool) {
+func (c *coder) flag(v *bool) { c.flags(v) }
+
+// flags codes one number, whose lowest bit is the first value.
+func (c *coder) flags(values ...*bool) {
 	var u uint64
-	if *v {
-		u = 1
+	for i, v := range values {
+		if *v {
+			u |= 1 << i
+		}
 	}
-	*v = c.unsigned(u) != 0
+	u = c.unsigned(u)
+	for i, v := range values {
+		*v = u&(1<<i) != 0
+	}
 }
 
 // length codes a number of elements, each of which takes at least one byte.

@@ -112,7 +112,7 @@ func (l *line) deliveryOf(offset int64) delivery {
 }
 
 func (d delivery) lease(q *queue, offset int64) Lease {
-	return Lease{q.key, offset, d.popTime, d.deadline, d.suspended, true, d.redeliveries}
+	return Lease{q.key, offset, d.popTime, d.deadline, d.suspended, true, d.redeliveries, false}
 }
 
 // repeats reports whether a pop repeats the attempt that has taken the message.

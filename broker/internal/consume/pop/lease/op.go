@@ -41,6 +41,9 @@ const (
 	// Reinstate gives a queue the state in Saved, which it had before a deletion. It is void if the
 	// queue has a state. It needs format level 6.
 	Reinstate
+	// Remember notes that the ordered messages at Offsets were acknowledged, although their leases go on. It
+	// is void for one that was not delivered at PopTime. It needs format level 8.
+	Remember
 )
 
 // Op is one operation on a Table. Its Kind determines which fields are used.
@@ -72,7 +75,7 @@ func (op *Op) Append(dst []byte) []byte {
 
 // Decode replaces op with the result of Append. It reuses the memory of Offsets.
 func (op *Op) Decode(k Key, data []byte) error {
-	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > Reinstate {
+	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > Remember {
 		return fmt.Errorf("POP operation of unknown kind %.1x", data)
 	}
 	*op = Op{Kind: Kind(data[0]), Key: k, Offsets: op.Offsets[:0]}

@@ -21,12 +21,14 @@ type heldMessage struct {
 	// acked means that an earlier delivery was acknowledged. The message is not delivered again,
 	// but it blocks the queue while the present consumer may still be processing it.
 	acked bool
+	// ackRemembered means that the log has an ack of the message, which a redelivery has withdrawn or overtaken.
+	ackRemembered bool
 
 	// Replicas can differ in the remaining fields, so no snapshot and no effect of an operation may depend on them.
 
 	// ackSeen means that the Planner has received the ack of the present delivery.
 	ackSeen bool
-	// ackedBefore means that a redelivery has withdrawn or overtaken an ack. Only the master knows of the latter.
+	// ackedBefore means that this process has seen an ack of any delivery, which may not be remembered yet.
 	ackedBefore bool
 	// extendedTo is the last deadline that the Planner has proposed for the present delivery.
 	extendedTo int64
@@ -42,7 +44,7 @@ func (h *heldMessage) processed() bool {
 }
 
 func (h *heldMessage) lease(q *queue) Lease {
-	return Lease{q.key, h.offset, h.popTime, h.deadline, h.suspended, true, h.redeliveries}
+	return Lease{q.key, h.offset, h.popTime, h.deadline, h.suspended, true, h.redeliveries, h.wasAcked()}
 }
 
 // matches reports whether a pop time can belong to a delivery of the message.

@@ -73,7 +73,7 @@ func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 		if ordered {
 			pos.Open = q.committed() != q.cursor
 			pos.Repeated = q.repeats(attempt)
-			pos.BlockedUntil = max(q.blockedUntil(attempt), q.undecidedUntil())
+			pos.BlockedUntil = q.blockedUntil(attempt)
 		}
 	}
 	if c := p.chains[k]; c != nil {
@@ -110,7 +110,7 @@ func (p *Planner) Redeliveries(k Key) (leases []Lease) {
 //
 // Ordered leases end only from the front, so that a redelivery has no gaps. An ack out of sequence
 // is noted in its lease, and the ack that closes the gap ends them together. An ack that a
-// redelivery has overtaken counts only for the first open message.
+// redelivery has overtaken counts only for the first open message, and is otherwise only remembered.
 func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
 	op := l.OpFor(Ack, 0)
 	q := p.table.queues[l.Key]
@@ -123,9 +123,13 @@ func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
 		return op, true
 	case h.popTime != l.PopTime || !h.current || p.chains[l.Key] != nil:
 		h.ackedBefore = h.ackedBefore || h.matches(l.PopTime)
-		return op, l.Offset <= q.committed()
+		if l.Offset > q.committed() {
+			return l.OpFor(Remember, 0), !h.ackRemembered
+		}
+		return op, true
 	}
 	h.ackSeen = true
+	h.ackedBefore = true
 	open := slices.IndexFunc(q.held, func(h heldMessage) bool { return !h.processed() })
 	if open < 0 {
 		open = len(q.held)

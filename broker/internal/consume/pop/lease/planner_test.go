@@ -16,8 +16,8 @@ func TestOrderedLeasesEndOnlyFromTheFront(t *testing.T) {
 	leases := p.Redeliveries(plainKey)
 	for i, overtaken := range leases {
 		overtaken.PopTime--
-		_, counts := p.Acknowledge(overtaken)
-		check.Equal(t, fmt.Sprint("an overtaken ack of ", i, " counts"), counts, i == 0)
+		op, _ := p.Acknowledge(overtaken)
+		check.Equal(t, fmt.Sprint("an overtaken ack of ", i, " counts"), op.Kind == Ack, i == 0)
 	}
 	early, ok := p.Acknowledge(leases[1])
 	check.Equal(t, "an early ack is only noted", ok && early.Kind == Extend, true)

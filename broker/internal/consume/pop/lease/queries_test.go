@@ -174,7 +174,8 @@ func TestOperationsAndSnapshotsAreCheckedWhenRead(t *testing.T) {
 		"0a020406016100010202": {
 			Kind: RestoreOrdered, To: 1, Deadline: 2, Redeliveries: 3, Attempt: "a", Offsets: one,
 		},
-		"0b02": {Kind: Export, Basis: 1},
+		"0b02":       {Kind: Export, Basis: 1},
+		"0e02010202": {Kind: Remember, PopTime: 1, Offsets: one},
 	} {
 		data, got := op.Append(nil), Op{}
 		check.Equal(t, "encoding", fmt.Sprintf("%x", data), want)
@@ -184,7 +185,7 @@ func TestOperationsAndSnapshotsAreCheckedWhenRead(t *testing.T) {
 			check.Equal(t, fmt.Sprintf("%x is refused", bad), got.Decode(Key{}, bad) != nil, true)
 		}
 	}
-	for _, bad := range [][]byte{{0, 0, 0}, {byte(Export) + 1, 0, 0}, {byte(Ack), 0, 1, 0, 0}} {
+	for _, bad := range [][]byte{{0, 0, 0}, {byte(Remember) + 1, 0, 0}, {byte(Ack), 0, 1, 0, 0}} {
 		check.Equal(t, fmt.Sprintf("%x is refused", bad), new(Op).Decode(Key{}, bad) != nil, true)
 	}
 

@@ -137,9 +137,9 @@ func (s *simulation) pop(k Key, attempt string) {
 		}
 		s.wall++
 		op.Now, op.PopTime, op.Deadline = s.now, s.wall, s.now+1+s.rng.Int64N(10)
-		var before []Op
+		before := s.planner.Remember(k)
 		if ordered && !pos.Repeated {
-			before = s.planner.Spare(k, s.now)
+			before = append(before, s.planner.Spare(k, s.now)...)
 		}
 		for _, reopen := range append(before, s.planner.Reopen(k)...) {
 			s.append(reopen, nil) // If this fails, so does the take, which is in the same batch.
@@ -194,6 +194,10 @@ func (s *simulation) ackDelivery(d simDelivery) {
 	d.message.ackSent, d.message.ackedAt = true, s.wall
 	op, ok := s.planner.Acknowledge(d.Lease)
 	if !ok {
+		return
+	}
+	if op.Kind == Remember {
+		s.propose(op, nil)
 		return
 	}
 	s.propose(op, func(bool) {

@@ -93,7 +93,7 @@ func (q *queue) code(c *coder) {
 		c.ints(&h.offset, &h.deadline, &h.firstPopTime, &h.popTime, &h.redeliveries)
 		c.flag(&h.suspended)
 		c.flag(&h.current)
-		c.flag(&h.acked)
+		c.flags(&h.acked, &h.ackRemembered)
 	})
 	codeList(c, &q.copies, func(l *copyLink) {
 		c.ints(&l.offset, &l.popTime, &l.toOffset)

@@ -74,6 +74,8 @@ type Lease struct {
 	// Ordered leases are delivered again from their own queue, and count that in Redeliveries.
 	Ordered      bool
 	Redeliveries int64
+	// WasAcked means that the consumer has acknowledged a delivery of the message, which its batch repeats.
+	WasAcked bool
 }
 
 // Table holds the state of all groups.
@@ -154,6 +156,8 @@ func (t *Table) Apply(op *Op) bool {
 		t.restoreOrdered(op)
 	case Reinstate:
 		return t.reinstate(op)
+	case Remember:
+		t.remember(op)
 	}
 	return true
 }
