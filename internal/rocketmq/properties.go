@@ -43,6 +43,9 @@ const (
 	PropHandover      = "CASTOR_HANDOVER"
 	PropHandoverDueMs = "CASTOR_HANDOVER_DUE_MS" // It is the due time of a message in an outbox.
 
+	// PropUndeliverable marks a dead letter that its consumer's gRPC client could not take.
+	PropUndeliverable = "CASTOR_UNDELIVERABLE"
+
 	// PropCompactionDelete, if true, makes a message in a compacted topic delete its key.
 	PropCompactionDelete = "COMPACTION_DELETE"
 
@@ -114,6 +117,7 @@ var Properties = map[string]Property{
 	message.PropOriginMessageID:   {ByClient, Retry},
 	message.PropDLQOriginTopic:    {ByClient, Retry | DeadLetter | Resend},
 	message.PropDLQOriginID:       {ByClient, Retry | DeadLetter | Resend},
+	PropUndeliverable:             {ByClient, Retry | DeadLetter | Resend},
 	message.PropReconsumeTime:     {ByClient, Resend},
 	message.PropMaxReconsumeTimes: {ByClient, Resend},
 	"CONSUME_START_TIME":          {ByClient, Resend},

@@ -62,5 +62,9 @@ const TurnField = HopField + "Turn"
 // failure has been counted at its first redelivery.
 const RetriedField = "castorRetried"
 
+// UndeliverableField accompanies RetriedField if the deliveries of the message have broken off. The dead letter
+// then gets PropUndeliverable.
+const UndeliverableField = "castorUndeliverable"
+
 // WaitedField holds the milliseconds for which a proxy has been repeating the pop of one receive.
 const WaitedField = "castorWaited"

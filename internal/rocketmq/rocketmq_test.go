@@ -72,7 +72,7 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 	const (
 		times   = " TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS"
 		real    = " REAL_QID REAL_TOPIC"
-		dlq     = " DLQ_ORIGIN_MESSAGE_ID DLQ_ORIGIN_TOPIC"
+		dlq     = " DLQ_ORIGIN_MESSAGE_ID DLQ_ORIGIN_TOPIC CASTOR_UNDELIVERABLE"
 		broker  = " CLUSTER MSG_REGION TRACE_ON POP_CK"
 		history = " TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS"
 		packed  = " INNER_NUM INNER_BASE"

@@ -1,24 +1,28 @@
 package adminclient
 
 import (
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // DeadCause says why a message has become a dead letter. No client sends its consumer's error to a
-// broker, so the cause follows from the attempts and from the consumer group's present settings.
+// broker, so the cause follows from a proxy's mark, or from the attempts and the consumer group's present settings.
 type DeadCause string
 
 // The causes.
 const (
 	RetriesExhausted DeadCause = "retries-exhausted"
 	GivenUp          DeadCause = "given-up"
+	Undeliverable    DeadCause = "undeliverable"
 	UnknownCause     DeadCause = "unknown"
 )
 
-// CauseOf returns the cause of a dead letter with some attempts. group is nil if it could not be read.
-func CauseOf(attempts int32, group *body.SubscriptionGroupConfig) DeadCause {
-	switch {
+// CauseOf returns the cause of a dead letter. group is nil if it could not be read.
+func CauseOf(m *Message, group *body.SubscriptionGroupConfig) DeadCause {
+	switch attempts := m.Record.ReconsumeTimes(); {
+	case m.Properties[rocketmq.PropUndeliverable] != "":
+		return Undeliverable
 	case group == nil:
 		return UnknownCause
 	case attempts > group.RetryMaxTimes, group.ConsumeMessageOrderly && attempts == group.RetryMaxTimes:
@@ -34,6 +38,8 @@ func (c DeadCause) Text() string {
 		return "No retry left"
 	case GivenUp:
 		return "Client gave up"
+	case Undeliverable:
+		return "Client cannot take it"
 	default:
 		return "Unknown"
 	}

@@ -85,10 +85,9 @@ type Letter struct {
 
 // Describe describes one of the queue's messages.
 func (q *Queue) Describe(m *adminclient.Message) Letter {
-	attempts := m.Record.ReconsumeTimes()
 	return Letter{
-		Topic: m.OriginalTopic(), FailedAtMs: m.Record.StoreTimestamp(), Attempts: attempts,
+		Topic: m.OriginalTopic(), FailedAtMs: m.Record.StoreTimestamp(), Attempts: m.Record.ReconsumeTimes(),
 		State: q.Marks.State(m.Broker.Queue(m.Topic(), m.Record.QueueID()), m.QueueOffset()),
-		Cause: adminclient.CauseOf(attempts, q.Group),
+		Cause: adminclient.CauseOf(m, q.Group),
 	}
 }

@@ -216,9 +216,12 @@ func (t *tool) tracedFailures(ctx context.Context, topic, id string) (events []a
 
 func (info *letterInfo) text(l *letters) string {
 	cause := info.Cause.Text()
-	if info.Cause == adminclient.GivenUp {
+	switch info.Cause {
+	case adminclient.GivenUp:
 		cause += ": the consumer has reached its own limit of retries, or the message was rejected or skipped"
-	} else {
+	case adminclient.Undeliverable:
+		cause += ": its deliveries over gRPC have broken off, as they do if it is above the client's limit of size"
+	default:
 		cause += ": on every attempt, the consumer has failed or has not answered in time"
 	}
 	rows := table{

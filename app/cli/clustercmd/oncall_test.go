@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
@@ -126,6 +127,14 @@ func TestResetCountsWhatAGroupHasPopped(t *testing.T) {
 		d.expect("consumer show G -json", 0, `^ "lag": 0`, `"retries": 0`, `"missedMessages": 5`)
 		d.expect("missed resend G -tags *", 0, "Resent 5 missed")
 		pop(time.Hour)
+	})
+}
+
+func TestDeadLetterThatTheClientCannotTake(t *testing.T) {
+	withConsumerGroup(t, func(d *daily) {
+		h := &header.ConsumerSendMsgBackRequest{Group: "G", Offset: d.order("a", "a1", "x"), DelayLevel: -1}
+		d.call("a", code.ConsumerSendMsgBack, rocketmq.WithFields(h, rocketmq.UndeliverableField, "true"), "")
+		d.await("deadletter show G", "Client cannot take it: .*limit of size")
 	})
 }
 

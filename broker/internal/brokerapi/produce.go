@@ -90,6 +90,8 @@ type SendBackRequest struct {
 	MaxReconsumeTimes header.Opt[int32] // overrides the group's retry limit
 	// Retried means that the message has been counted as failed at an earlier redelivery.
 	Retried bool
+	// Undeliverable means that the consumer's client could not take the message.
+	Undeliverable bool
 }
 
 // Recaller takes back timer messages.

@@ -66,6 +66,9 @@ func (s *Service) SendBack(
 	d.Topic = topic.TopicName
 	from := originOf(&v, group.GroupName)
 	d.Properties = s.settleOwner(call.User, d.Topic, appendRetryProps(d.Properties, &v, from, dead), from.isUnknown)
+	if dead && req.Undeliverable {
+		d.Properties = message.AppendProp(d.Properties, rocketmq.PropUndeliverable, "true")
+	}
 	d.ReconsumeTimes++
 	// The count of attempts was supplied by a client and may be negative.
 	level := cmp.Or(int(req.DelayLevel), max(1, firstRetryLevel+int(v.ReconsumeTimes())))

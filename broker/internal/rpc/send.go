@@ -130,6 +130,7 @@ func (x *SendHandlers) SendBack(r *remoting.Request, h *header.ConsumerSendMsgBa
 		DelayLevel: h.DelayLevel, MaxReconsumeTimes: h.MaxReconsumeTimes,
 	}
 	_, req.Retried = r.Ext(rocketmq.RetriedField)
+	_, req.Undeliverable = r.Ext(rocketmq.UndeliverableField)
 	ticket := r.Park()
 	err := x.Producer.SendBack(x.Call(r), req, brokerapi.CompletionFunc[struct{}](func(_ *struct{}, err error) {
 		rc, remark := responseCode(err)

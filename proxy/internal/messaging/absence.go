@@ -2,10 +2,8 @@ package messaging
 
 import (
 	"context"
-	"hash/maphash"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -13,7 +11,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting/body"
@@ -32,8 +29,6 @@ const (
 	streamTimeout = 2500 * time.Millisecond
 	// absenceInterval is the time between two questions about an absent client.
 	absenceInterval = time.Second
-	// maxReturns is the least number of returned messages that a proxy remembers.
-	maxReturns = 100_000
 )
 
 func (s *session) isAbsentLocked(now time.Time) bool {
@@ -119,43 +114,4 @@ func (s *Service) isListed(c *call, broker, group string) (bool, error) {
 	err = fastjson.Unmarshal(reply.Body, &members)
 	isCaller := func(m body.Connection) bool { return m.ClientID == c.caller.ClientID }
 	return slices.ContainsFunc(members.ConnectionSet, isCaller), err
-}
-
-// returnUnfinished makes a message of a consumer that has left visible after a delay. The first return does not
-// count as a retry, because the consumer may not have looked at the message. Later ones do, so that a message
-// which kills its consumers becomes a dead letter.
-func (s *Service) returnUnfinished(c *call, r *renewal, delayMs int64) {
-	_, _ = s.changeLease(c, r.lease, delayMs, s.returns.isFirst(r.message)) // Otherwise the lease expires.
-}
-
-// returns remembers the messages that were last given back for consumers that had left.
-type returns struct {
-	seed maphash.Seed
-
-	mu           sync.Mutex
-	newer, older map[uint64]bool
-}
-
-// identify returns a hash that a message shares with its retries in a group.
-func (r *returns) identify(group string, v *message.View) uint64 {
-	type identity struct {
-		group       string
-		key         uint64
-		bornMs      int64
-		bytesOfBody int
-	}
-	key := maphash.Bytes(r.seed, v.Properties().Lookup(message.PropUniqueKey))
-	return maphash.Comparable(r.seed, identity{group, key, v.BornTimestamp(), len(v.Body())})
-}
-
-// isFirst notes the return of a message, and reports whether no earlier one is known.
-func (r *returns) isFirst(id uint64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	known := r.newer[id] || r.older[id]
-	if r.newer == nil || len(r.newer) >= maxReturns {
-		r.newer, r.older = map[uint64]bool{}, r.newer
-	}
-	r.newer[id] = true
-	return !known
 }

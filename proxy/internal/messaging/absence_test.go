@@ -151,12 +151,3 @@ func TestAHeartbeatNeedsRoomForItsConnectionsToBrokers(t *testing.T) {
 		second.expect(mqv2.Code_OK, "Heartbeat", pushHeartbeat)
 	})
 }
-
-func TestReturnsAreForgottenOldestFirst(t *testing.T) {
-	var r returns
-	for id := range uint64(2*maxReturns + 1) {
-		r.isFirst(id)
-	}
-	check.Equal(t, "recent", r.isFirst(maxReturns), false)
-	check.Equal(t, "old", r.isFirst(0), true)
-}

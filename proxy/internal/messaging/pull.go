@@ -57,9 +57,10 @@ func (s *Service) pull(c *call, req *mqv2.PullMessageRequest) error {
 	for i := range list {
 		list[i].OffsetDelta = pulled.OffsetDelta.Or(0)
 	}
-	return s.deliver(c, list, queue.Topic, &mqv2.PullMessageResponse{
+	_, err = s.deliver(c, list, queue.Topic, &mqv2.PullMessageResponse{
 		Content: &mqv2.PullMessageResponse_NextOffset{NextOffset: pulled.NextBeginOffset},
 	})
+	return err
 }
 
 // checkPulledNames also admits the reader of the status's probes.

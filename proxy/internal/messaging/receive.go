@@ -127,8 +127,9 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 	if req.AutoRenew && s.Config.AutoRenew {
 		err = client.startRenewal(c, p, list)
 	}
+	var suspect *convert.Delivery
 	if err == nil {
-		err = s.deliver(c, list, req.MessageQueue.Topic, &mqv2.ReceiveMessageResponse{
+		suspect, err = s.deliver(c, list, req.MessageQueue.Topic, &mqv2.ReceiveMessageResponse{
 			Content: &mqv2.ReceiveMessageResponse_DeliveryTimestamp{DeliveryTimestamp: timestamppb.Now()},
 		})
 	}
@@ -136,7 +137,7 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 		for i := range list {
 			client.stopRenewal(p.leaseOf(&list[i]))
 		}
-		s.giveBack(c.caller, p, list)
+		s.giveBackBroken(c.caller, p, list, suspect)
 		return err
 	}
 	client.noteWritten(p, list)
@@ -250,30 +251,33 @@ func (s *Service) sift(c *call, p *popRequest, list []convert.Delivery) (kept []
 		case !p.selector.Accepts(&d.Record):
 			err = cmp.Or(s.ackLease(c, p.leaseOf(d)), err)
 		case d.Retries >= p.maxAttempts && !strings.HasPrefix(p.fields.Topic, message.DLQPrefix):
-			err = cmp.Or(s.deadLetter(c, p.leaseOf(d), rocketmq.RetriedField, "true"), err)
+			err = cmp.Or(s.giveUp(c, p, d), err)
 		default:
 			kept = append(kept, *d)
 		}
 	}
 	if len(kept) > 0 {
-		return kept, nil
+		return s.cutBeforeRefused(c, p, kept), nil
 	}
 	return nil, err
 }
 
-// giveBack makes undelivered messages visible again, without counting a retry.
-func (s *Service) giveBack(caller *upstream.Caller, p *popRequest, list []convert.Delivery) {
-	c, cancel := background(caller)
-	defer cancel()
-	inParallel(len(list), func(i int) {
-		_, _ = s.changeLease(c, p.leaseOf(&list[i]), 0, true) // Otherwise the lease expires.
-	})
+// giveUp makes a dead letter of a message that has had its attempts.
+func (s *Service) giveUp(c *call, p *popRequest, d *convert.Delivery) error {
+	fields := []string{rocketmq.RetriedField, "true"}
+	if s.isRefused(p, d) {
+		fields = append(fields, rocketmq.UndeliverableField, "true")
+	}
+	return s.deadLetter(c, p.leaseOf(d), fields...)
 }
 
-// deliver writes the responses of a receive or a pull, which both have the message in field 2.
-func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource, last proto.Message) error {
+// deliver writes the responses of a receive or a pull, which both have the message in field 2. It returns the
+// largest message whose writing has begun, or nil.
+func (s *Service) deliver(
+	c *call, list []convert.Delivery, topic *mqv2.Resource, last proto.Message,
+) (largest *convert.Delivery, _ error) {
 	if err := s.authorize(c); err != nil {
-		return err
+		return nil, err
 	}
 	size := 0
 	expanded := 0
@@ -289,7 +293,7 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 	budgets := [...]*limits.Budget{&c.conn.Unread, &s.Unread}
 	for _, b := range budgets {
 		if !b.Take(c.owner, charge(b)) {
-			return overLimit(c.owner, limits.UnreadBytes)
+			return nil, overLimit(c.owner, limits.UnreadBytes)
 		}
 		defer func() { b.Release(c.owner, charge(b)) }()
 	}
@@ -299,15 +303,20 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 	})
 	defer stalled.Stop()
 	if err := c.sendStatus(statusOK); err != nil {
-		return err
+		return nil, err
 	}
 	bodies := 0
+	largestBody := 0
 	for i := range list {
 		m := &mqv2.ReceiveMessageResponse_Message{
 			Message: convert.ToClient(&list[i], topic, s.Limits().Config.MaxMessageSize),
 		}
 		if err := c.stream.SendMsg(&mqv2.ReceiveMessageResponse{Content: m}); err != nil {
-			return err
+			return largest, err
+		}
+		if n := len(m.Message.Body); largest == nil || n > largestBody {
+			largest = &list[i]
+			largestBody = n
 		}
 		s.traceDelivery(c, m.Message)
 		bodies += len(m.Message.Body)
@@ -319,7 +328,7 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 		}
 		expanded = bodies
 	}
-	return c.sendLast(last)
+	return largest, c.sendLast(last)
 }
 
 // sendLast sends a response, and waits until it and all earlier ones are written. SendMsg alone
