@@ -54,3 +54,26 @@ func TestConsumerThatHasMissedAResetStartsARecreatedTopicAtItsBeginning(t *testi
 		check.Equal(t, "then", c.await(c.poll(c.filter)), "a b")
 	})
 }
+
+func TestTheMarkOfADeletionLastsUntilConsumersHaveFoundTheNewTopic(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		fill := func() {
+			b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
+			for range 3 {
+				b.client.send("T", 0, "x")
+			}
+		}
+		answer := func(group string) code.Response {
+			return code.Response(b.client.call(code.PullMessage, pullRequest(group, "T", 0, 2), nil).Code)
+		}
+		fill()
+		b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
+		time.Sleep(11 * time.Minute)
+		fill()
+		time.Sleep(time.Minute)
+		check.Equal(t, "a consumer of the deleted topic", answer("old"), code.PullOffsetMoved)
+		time.Sleep(10 * time.Minute)
+		check.Equal(t, "a later one that chooses its offset", answer("new"), code.Success)
+	})
+}

@@ -242,6 +242,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	s.restoreReadings()
 	began := s.Clock.Now()
+	var marked map[markedQueue]time.Time
 	saving := s.Clock.NewTimer(saveInterval)
 	defer saving.Stop()
 	for {
@@ -252,6 +253,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		case <-saving.C:
 			s.saveReadings()
 			s.tendMark(t, s.Clock.Now().Sub(began))
+			marked = s.tendDeletions(t, marked)
 			saving.Reset(saveInterval)
 			continue
 		case <-s.wakeup:

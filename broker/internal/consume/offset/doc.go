@@ -28,7 +28,7 @@
 //   - The account counts all queues of a topic from a group's first subscription on (start.go).
 //   - A group that a topic's keep.for names is owed all of it before it has ever run (start.go).
 //   - An offset of a deleted topic does not apply to a new topic of that name, nor does that of a
-//     lost message apply to a new one (former.go).
+//     lost message apply to a new one (former.go), whether or not its group is known (mark.go).
 //
 // # Readings
 //

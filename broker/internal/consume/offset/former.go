@@ -41,6 +41,11 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 			}
 		}
 	}
+	for _, d := range list { // The new rows must follow the earlier ones.
+		for _, topic := range d.Topics {
+			notes = append(notes, s.markDeletion(topic)...)
+		}
+	}
 	for k := range readers {
 		m := s.snapshot(k)
 		effects := m.Delete()
@@ -49,7 +54,8 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 	return notes, nil
 }
 
-// eachPuller calls f for each queue of a topic that a group of users has pulled.
+// eachPuller calls f for each queue of a topic that a group of users has pulled. Its own doubt does not expire as
+// the mark does, and covers a broadcast too.
 func (s *Service) eachPuller(topic string, f func(Key)) {
 	s.readingsMu.RLock()
 	defer s.readingsMu.RUnlock()
@@ -128,7 +134,10 @@ func (s *Service) awaitsLostHosts() bool {
 // isKeptByConsumers reports whether the members of a group share a position that they hold in memory. The broker has
 // the position of a group that pops.
 func (s *Service) isKeptByConsumers(k Key) bool {
-	_, cursor := s.Leased(k)
+	cursor := int64(position.None)
+	if s.Leased != nil {
+		_, cursor = s.Leased(k)
+	}
 	return cursor < 0 && !strings.HasSuffix(k.Group, broadcastSuffix)
 }
 

@@ -11,6 +11,9 @@ import (
 // deletion ends the leases of popped messages, so that is the first message which is not acknowledged.
 func (s *Service) WithPositions(rows []state.Change) (kept []state.Change) {
 	for _, row := range rows {
+		if formerRanges.IsPutBy(row) && note.GroupOf(row) == anyGroup { // Nothing would end it in a restored topic.
+			continue
+		}
 		if row.Kind == state.KindOffsetPut {
 			row.Offset = max(s.resumeAt(Key{Group: row.Group, Topic: row.Topic, QueueID: row.QueueID}), 0)
 		}

@@ -58,8 +58,7 @@ type Deps struct {
 	Refusals *limits.Refusals
 	// Alone reports whether the broker has no replicas. It may be nil.
 	Alone func() bool
-	// FollowsLoss reports whether the master's log may have lost records since its last message. It may be nil, and
-	// otherwise needs Leased.
+	// FollowsLoss reports whether the master's log may have lost records since its last message. It may be nil.
 	FollowsLoss func() bool
 	// LossIsMarked is called, perhaps many times, once the synced log records such a loss. It may be nil.
 	LossIsMarked func() error

@@ -43,6 +43,9 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 		s.enterPresentQueue(q.GroupQueue)
 		return errNotFound
 	}
+	if offset > 0 && s.inheritsDoubt(q.GroupQueue) {
+		s.enterPresentQueue(q.GroupQueue)
+	}
 	done.Done(&offset, nil)
 	return nil
 }

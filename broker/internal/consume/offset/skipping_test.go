@@ -96,6 +96,23 @@ func TestUncommittedOffsetIsRememberedThroughTwoDeletions(t *testing.T) {
 	check.Equal(t, "on a follower", err, error(brokerapi.ErrNotMaster))
 }
 
+func TestDeletionMarksTheQueueForAGroupThatTheMasterDoesNotKnow(t *testing.T) {
+	f := start(t)
+	f.recreate()
+	f.recreate()
+	f.Demote()
+	f.Start()
+	check.Equal(t, "sent back", f.isSentBack(3), true)
+
+	fresh := offset.Key{Group: "fresh", Topic: "t"}
+	_, moved, _ := f.Offsets.Redirect(fresh, nil, 0, -1)
+	check.Equal(t, "a group that begins in the present queue is moved", moved, false)
+	f.Offsets.CommitAsync(fresh, 3)
+	f.Term.Drain()
+	check.NoError(t, f.Term.Confirm())
+	check.Equal(t, "it is in doubt", f.Offsets.MayBeOutdated(fresh), false)
+}
+
 func TestPullFromTheStartEndsTheDoubtAtOnce(t *testing.T) {
 	f := start(t)
 	f.commit(0)

@@ -30,7 +30,8 @@ func (s *Service) stepLocked(
 	before := s.readings.served(k)
 	m.Reading = before
 	effects := input(m)
-	if effects.Offset.IsSet && effects.Doubt.IsZero() && !effects.EndDoubt && !formerRanges.Has(s.Tables, k) {
+	keepsDoubt := effects.Doubt.IsZero() && !effects.EndDoubt && !m.Memory.IsInPresentQueue()
+	if effects.Offset.IsSet && keepsDoubt && !formerRanges.Has(s.Tables, k) {
 		effects.Doubt = m.Doubt // An offset would end an inherited doubt.
 	}
 	if m.Reading != before {
