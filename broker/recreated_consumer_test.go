@@ -77,3 +77,52 @@ func TestTheMarkOfADeletionLastsUntilConsumersHaveFoundTheNewTopic(t *testing.T)
 		check.Equal(t, "a later one that chooses its offset", answer("new"), code.Success)
 	})
 }
+
+// A lite pull consumer commits its old offset until its application has polled a message from the new place.
+func TestAConsumerThatWasSentBackCommitsNoOldOffset(t *testing.T) {
+	for name, meanwhile := range map[string]func(b *testBroker, recreate func()){
+		"after a restart": func(b *testBroker, _ func()) {
+			b.stop()
+			b.start()
+		},
+		"after a second deletion": func(_ *testBroker, recreate func()) { recreate() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startBroker(t, nil)
+				recreate := func() {
+					b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
+					b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
+					for range 5 {
+						b.client.send("T", 0, "x")
+					}
+				}
+				pull := func(from int64) {
+					b.client.beat(consumerBeat("c", "G", "T"))
+					h := pullRequest("G", "T", 0, from)
+					h.MaxMsgNums = 1
+					b.client.call(code.PullMessage, h, nil)
+					time.Sleep(time.Second)
+				}
+				commit := func(to int64) int64 {
+					h := &header.UpdateConsumerOffsetRequest{ConsumerGroup: "G", Topic: "T"}
+					h.QueueID = header.Some[int32](0)
+					h.CommitOffset = header.Some(to)
+					b.client.ok(code.UpdateConsumerOffset, h, nil)
+					stored, _ := b.store.State.Offset("G", "T", 0)
+					return stored
+				}
+				recreate()
+				pull(3)
+				commit(4)
+				recreate()
+				pull(4)
+				pull(0)
+				meanwhile(b, recreate)
+				pull(0)
+				check.Equal(t, "after the old commit", commit(4), 0)
+				check.Equal(t, "after a new one", commit(1), 1)
+			})
+		})
+	}
+}

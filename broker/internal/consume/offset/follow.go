@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -45,6 +46,11 @@ func (s *Service) Redirect(k Key, from brokerapi.Session, offset, commit int64) 
 // carryOut writes the effects of a pull or a commit. No request waits for them. If one is lost, the group repeats
 // messages.
 func (s *Service) carryOut(term *journal.Term, k Key, effects *position.Effects) {
+	if effects.SentBack.From > 0 && s.Store.Level() >= format.Level8 {
+		if put, differs := sentBackNotes.Update(s.Tables, k, effects.SentBack); differs {
+			_ = term.Propose(nil, put) // It precedes the end of the doubt in the log.
+		}
+	}
 	if effects.EndDoubt {
 		s.endDoubt(term, k)
 	} else if !effects.Doubt.IsZero() {
@@ -119,11 +125,16 @@ func (s *Service) mayBeOld(k Key, offset int64) bool {
 	if r := s.readingOf(k); r.Explains(stored, offset) {
 		return false
 	}
-	if m := s.memoryOf(k); m.HasSentBack() {
+	if m := s.memoryOf(k); m.HasSentBack() || s.fencesSentBack(k) {
 		return true
 	}
 	// Without a reading, no commit could ever show that it follows a reset, and the fence would never end.
 	return resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic}) && !s.lacksRoomForReading(k)
+}
+
+// fencesSentBack reports whether a consumer that was sent back is stored, and a reading can show its new commits.
+func (s *Service) fencesSentBack(k Key) bool {
+	return sentBackNotes.Has(s.Tables, k) && !s.lacksRoomForReading(k)
 }
 
 // ignoresCommit gives a commit to the master's position of its queue, and reports whether it must not be stored.

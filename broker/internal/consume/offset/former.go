@@ -37,6 +37,8 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 					readers[Key{Group: row.Group, Topic: topic, QueueID: row.QueueID}] = true
 				case formerRanges.IsPutBy(row): // The group has not pulled since an earlier deletion.
 					notes = append(notes, row)
+				case sentBackNotes.IsPutBy(row):
+					notes = append(notes, row)
 				}
 			}
 		}

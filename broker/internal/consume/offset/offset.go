@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -34,6 +35,7 @@ type Store interface {
 	Dispatched() int64
 	EarliestTime(q *queue.Queue) int64
 	KnownTimeAt(q *queue.Queue, offset int64) int64
+	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	SettleMin(q *queue.Queue)
 	MinPhyOffset() int64

@@ -12,6 +12,8 @@ import (
 
 var formerRanges = note.Table[note.Range]{Subject: note.Former, Malformed: note.Range(position.AnyOffset)}
 
+var sentBackNotes = note.Table[position.SentBack]{Subject: note.SentBack}
+
 // step gives an input to the position of a queue, and keeps what that changes in memory.
 func (s *Service) step(k Key, input func(*position.Machine) position.Effects) position.Effects {
 	m := s.loadOffsets(k)
@@ -81,6 +83,7 @@ func (s *Service) loadMovesLocked(k Key, m *position.Machine) {
 	if doubt, isStored := formerRanges.Get(s.Tables, k); isStored {
 		m.Doubt = position.Doubt(doubt)
 	}
+	m.SentBack, _ = sentBackNotes.Get(s.Tables, k)
 	m.Memory = s.memories[k]
 }
 
@@ -116,6 +119,9 @@ func (s *Service) rowsOf(k Key, effects *position.Effects) (rows []state.Change)
 		rows = append(rows, formerRanges.Clear(k))
 	} else if !effects.Doubt.IsZero() {
 		rows = append(rows, formerRanges.Put(k, note.Range(effects.Doubt)))
+	}
+	if effects.EndSentBack {
+		rows = append(rows, sentBackNotes.Clear(k))
 	}
 	if effects.Offset.IsSet {
 		rows = append(rows, s.put(k, effects.Offset.Offset))

@@ -34,6 +34,7 @@ func TestSubjectsKeepTheirReleasedBytesAndLifetimes(t *testing.T) {
 		DeadLetters: {"T", "G", "letters", object, false, false},
 		Ages:        {state.Topic, "(compaction)", "ages", object, true, true},
 		Loss:        {state.Topic, "(compaction)", "loss", object, true, true},
+		SentBack:    {"T", "G", "sent3", object, false, false},
 	}
 	var all []state.Change
 	for _, r := range released {

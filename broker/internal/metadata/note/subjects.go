@@ -1,4 +1,4 @@
-// Package note gives types to the ten kinds of state that released formats store as text, in rows
+// Package note gives types to the kinds of state that released formats store as text, in rows
 // of the filter table. Nothing else knows their names, their encodings or their place in that table.
 //
 // The table of subjects is closed. New state gets its own state.Kind, as subscriptions have.
@@ -21,6 +21,7 @@ const (
 	DeadLetters                // The dead letters that were resent or dismissed.
 	Ages                       // The ages of the log, for compaction.
 	Loss                       // The log offset of a recent loss.
+	SentBack                   // The consumers that were sent back from outdated offsets.
 )
 
 // lifetime says which deletion removes a note. It decides under which names the note is stored.
@@ -49,4 +50,5 @@ var subjects = [...]struct {
 	DeadLetters: {"letters", false, asJSON, withTopicOrGroup},
 	Ages:        {"ages", false, asJSON, withStore},
 	Loss:        {"loss", false, asJSON, withStore},
+	SentBack:    {"sent", true, asJSON, withTopicOrGroup},
 }

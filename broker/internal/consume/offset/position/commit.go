@@ -119,6 +119,7 @@ func (m *Machine) Store(offset int64, seesAllPulls bool) (e Effects) {
 		m.Memory.sentBack = nil
 		m.Memory.sentFrom = 0
 	}
+	e.EndSentBack = m.SentBack.From > 0 && offset > m.SentBack.From
 	if m.Doubt.IsOfLoss() && m.Doubt.holds(offset) && offset <= m.Reading.End {
 		e.Doubt = DoubtAfter(offset) // The next master will not know that this one has served those messages.
 	}

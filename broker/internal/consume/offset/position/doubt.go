@@ -31,6 +31,26 @@ func (d Doubt) holds(offset int64) bool { return d.Low <= offset && offset <= d.
 // IsOfLoss reports whether the messages below Low are still those that the group has read.
 func (d Doubt) IsOfLoss() bool { return d.Low > 0 && d.High == math.MaxInt64 }
 
+// SentBack names the consumers that were sent back from outdated offsets. A lite pull consumer goes on committing
+// such an offset until its application has polled a message, however long that takes.
+type SentBack struct {
+	// From is the highest of those offsets.
+	From int64 `json:"from"`
+	Fence
+}
+
+// with adds a consumer that is sent back from an offset.
+func (s SentBack) with(consumer Sender, from int64) SentBack {
+	var fence Fence
+	if consumer.ClientID != "" {
+		fence = NewFence([]string{consumer.ClientID})
+	}
+	if s.From > 0 {
+		fence = fence.With(s.Fence)
+	}
+	return SentBack{From: max(s.From, from), Fence: fence}
+}
+
 // Delete records that the topic is about to be deleted. Its consumers can be anywhere between the group's offset and
 // the end of the queue.
 func (m *Machine) Delete() Effects {
@@ -116,6 +136,7 @@ func (m *Machine) pullInDoubt(p Pull, e *Effects) {
 	e.Offset = some(start) // The group's offset may be outdated too.
 	m.Memory.sentBack = p.From.Conn
 	m.Memory.sentFrom = p.Offset
+	e.SentBack = m.SentBack.with(p.From, p.Offset)
 }
 
 // commitInDoubt keeps an outdated offset from becoming the group's, where it would release messages
@@ -155,7 +176,10 @@ func (m *Machine) commitInDoubt(c Commit) Effects {
 // commit is new if the pulls that were served since then explain it.
 func (m *Machine) isFromBeforeSendingBack(c Commit) bool {
 	isSentBack := m.Memory.HasSentBack() && c.From.Conn == m.Memory.sentBack
-	return isSentBack && c.Offset <= m.Memory.sentFrom && !m.followsPulls(c)
+	isRemembered := isSentBack && c.Offset <= m.Memory.sentFrom
+	isStored := m.SentBack.From > 0 && c.Offset <= m.SentBack.From && m.SentBack.holds(c.From)
+	mayBeOld := isRemembered || isStored
+	return mayBeOld && !m.followsPulls(c)
 }
 
 // Enter records that the group reads the present queue.

@@ -33,6 +33,8 @@ type Stored struct {
 	Target int64
 	// Doubt holds the offsets that may stem from a deleted topic or from a lost log.
 	Doubt Doubt
+	// SentBack outlasts the doubt, and is zero if no consumer was sent back.
+	SentBack SentBack
 }
 
 // Queue holds the bounds of a queue.
@@ -52,7 +54,8 @@ type Memory struct {
 	// Stored.Doubt until the log has confirmed that.
 	isInPresentQueue bool
 	// sentBack is the connection that was sent back from the outdated offset sentFrom. Its consumer may go on
-	// committing offsets up to that one, so both are kept until the group has passed it.
+	// committing offsets up to that one, so both are kept until the group has passed it. They stand in for
+	// Stored.SentBack until the log has that.
 	sentBack any
 	sentFrom int64
 	// deferred is the lowest commit that was ignored because it was ahead of the pulls. The pulls from a follower are
@@ -92,6 +95,9 @@ type Effects struct {
 	// Doubt replaces Stored.Doubt unless it is zero, and EndDoubt removes it.
 	Doubt    Doubt
 	EndDoubt bool
+	// SentBack replaces Stored.SentBack unless it is zero, and EndSentBack removes it.
+	SentBack    SentBack
+	EndSentBack bool
 }
 
 // Optional is an offset that may be absent.
