@@ -132,6 +132,10 @@ type ChangeInvisibleRequest struct {
 	Renewal bool
 }
 
+// Marks reports whether a proxy states that the message has reached its push consumer. A KeepRequest renews
+// only such messages.
+func (r *ChangeInvisibleRequest) Marks() bool { return r.Renewal && r.Suspend }
+
 // ChangeInvisibleResult holds the times of the new handle. Their sum is the end of the lease.
 type ChangeInvisibleResult struct {
 	PopTimeMs   int64

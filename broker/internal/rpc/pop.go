@@ -80,6 +80,12 @@ func millisField(r *remoting.Request, name string, least int64) (int64, error) {
 	return ms, nil
 }
 
+// keeper is the part that the services for POP and for lite topics share.
+type keeper interface {
+	Keep(brokerapi.Call, *brokerapi.KeepRequest, brokerapi.Completion[int64]) error
+	Flush()
+}
+
 // Keep serves KEEP_CONSUMER.
 func (x *PopHandlers) Keep(r *remoting.Request, h *header.PopMessageRequest) error {
 	client, _ := r.Ext(receipt.MemberField)
@@ -91,8 +97,12 @@ func (x *PopHandlers) Keep(r *remoting.Request, h *header.PopMessageRequest) err
 	if err := cmp.Or(joinedErr, err); err != nil {
 		return err
 	}
+	var service keeper = x.Popper
+	if x.Lite.Binds(h.ConsumerGroup) {
+		service = x.Lite
+	}
 	ticket := r.Park()
-	err = x.Popper.Keep(x.Call(r), &brokerapi.KeepRequest{
+	err = service.Keep(x.Call(r), &brokerapi.KeepRequest{
 		Group: h.ConsumerGroup, Topic: h.Topic, Client: client,
 		JoinedMs: joinedMs, InvisibleMs: h.InvisibleTime, KeepForMs: keepForMs,
 	}, brokerapi.CompletionFunc[int64](func(knownMs *int64, err error) {
@@ -104,7 +114,7 @@ func (x *PopHandlers) Keep(r *remoting.Request, h *header.PopMessageRequest) err
 		ticket.Reply(code.Success, "", rocketmq.WithFields(nil, receipt.JoinedField, text), nil)
 	}))
 	if r.OnLane() {
-		x.Popper.Flush()
+		service.Flush()
 	}
 	return x.Finish(r, err, x.Lanes.Pull)
 }

@@ -14,6 +14,9 @@ const KeepForField = "castorKeepFor"
 // ids are stored with the leases, so every master knows which client holds one.
 func Holder(clientID string) string { return digest(clientID) + "/" }
 
+// HolderOf returns the Holder with which an attempt id begins, or "".
+func HolderOf(attempt string) string { return attempt[:strings.IndexByte(attempt, '/')+1] }
+
 // AttemptOf returns the attempt id that a broker gets for that of a push consumer.
 func AttemptOf(clientID, attempt string) string { return Holder(clientID) + digest(attempt) }
 

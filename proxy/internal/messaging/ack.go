@@ -67,7 +67,8 @@ func (s *Service) changeInvisible(c *call, req *mqv2.ChangeInvisibleDurationRequ
 	client := s.findSession(c)
 	renewed := client.stopRenewal(l)
 	pushes := renewed || client.pushes()
-	wouldMark := pushes && ms > 0 && isKept(l.handle) // The broker would keep a message that the client gives up.
+	// The broker would keep a message that the client gives up.
+	wouldMark := pushes && ms > 0 && isMarkedBySuspension(l.handle)
 	handle, err := s.changeLease(c, l, ms, req.GetSuspend() && !wouldMark)
 	client.unmarkAfter(err, c, l)
 	if renewed && !req.GetSuspend() { // A push consumer reports a failure. Others may only want more time.

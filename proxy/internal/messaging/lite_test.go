@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -234,7 +235,8 @@ func TestLiteMessagesAreDeliveredRenewedAndAcknowledged(t *testing.T) {
 		c.A.On(popLite, poppedLite("0;0 qo0%7 2", liteRecord("x", 3), liteRecord("y", 7)))
 		poll := c.open(receive, `$G $Q auto_renew:true batch_size:99 attempt_id:"1"`).has(mqv2.Code_OK)
 		c.A.One(popLite, "clientId=me", "consumerGroup=g", "topic=t", "maxMsgNum=32",
-			"invisibleTime=60000", "attemptId=1")
+			"invisibleTime=60000",
+			"attemptId="+receipt.AttemptOf("me", "1"))
 		for _, want := range []string{"LITE x 3 1 " + liteHandle("x", 3), "LITE y 7 3 " + liteHandle("y", 7)} {
 			sys := poll.next().(*mqv2.ReceiveMessageResponse).GetMessage().SystemProperties
 			check.Equal(c, "message", fmt.Sprintf("%v %s %d %d %s", sys.MessageType, sys.GetLiteTopic(),

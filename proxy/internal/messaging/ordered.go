@@ -34,6 +34,16 @@ func assignmentOf(req *mqv2.ReceiveMessageRequest) assignment {
 // isKept reports whether the brokers can keep a push consumer's lease with this handle.
 func isKept(handle string) bool {
 	h, err := convert.ParseHandle(handle)
+	if err != nil {
+		return false
+	}
+	return h.Ordered() || h.Broadcast()
+}
+
+// isMarkedBySuspension reports whether a broker takes any suspension of a lease for a mark. It can tell the two
+// apart only for lite topics and broadcasts.
+func isMarkedBySuspension(handle string) bool {
+	h, err := convert.ParseHandle(handle)
 	return err == nil && h.Ordered() && h.LiteTopic == ""
 }
 

@@ -136,3 +136,28 @@ func TestAFailedAckEndsTheMark(t *testing.T) {
 		check.Equal(c, "suspended", c.A.One(change, "castorRenewal=true").Fields["suspend"] == "true", false)
 	})
 }
+
+func TestTheLeasesOfLiteTopicsAndBroadcastsAreKept(t *testing.T) {
+	const pushReceive = `$G $Q auto_renew:true attempt_id:"try"`
+	expectKept := func(c *client) {
+		c.Pass(time.Second)
+		c.expect(mqv2.Code_OK, "Heartbeat", "$G client_type:PUSH_CONSUMER")
+		c.Pass(sweepInterval)
+		c.A.One(change, "suspend=true", "castorRenewal=true")
+		c.A.One(code.KeepConsumer, "castorMember=me", "topic=t")
+	}
+	runLite(t, nil, func(c *client) {
+		c.A.On(popLite, poppedLite("0", liteRecord("y", 7)))
+		c.open(receive, pushReceive).delivers(7)
+		c.A.One(popLite, "attemptId="+receipt.AttemptOf("me", "try"))
+		expectKept(c)
+	})
+	run(t, nil, func(c *client) {
+		c.A.On(code.GetSubscriptionGroupConfig, broadcasting)
+		c.A.On(change, changed)
+		c.A.On(code.PopMessage, fake.Answer(
+			fake.Fields{"popTime": "5", "invisibleTime": "60000", "reviveQid": "998", "restNum": "0"}, record(3)))
+		c.open(receive, pushReceive).delivers(3)
+		expectKept(c)
+	})
+}

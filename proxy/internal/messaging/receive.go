@@ -185,7 +185,7 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 	if broadcasts {
 		p.joined = joined
 	}
-	if p.pushes && p.fields.Order && convert.BoundTopic(group) == "" {
+	if p.pushes && isOrdered(group) {
 		p.heldAttempt = receipt.AttemptOf(c.caller.ClientID, cmp.Or(p.fields.AttemptID, rand.Text()))
 	}
 	if p.pushes && p.fields.Order && schema.OrdersByKey(group.Attributes) {

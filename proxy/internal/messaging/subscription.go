@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -115,12 +116,12 @@ func (s *session) keepLocked(sub subscription, joined *joinTime) {
 // keep sends KEEP_CONSUMER if the group needs it.
 func (s *Service) keep(c *call, broker string, sub subscription, joined *joinTime) error {
 	group, err := s.Cluster.ConsumerGroup(c.ctx, broker, sub.group, false)
-	if err != nil || convert.BoundTopic(group) != "" {
+	if err != nil {
 		return err
 	}
-	broadcasts := schema.Broadcasts(group.Attributes)
+	broadcasts := schema.Broadcasts(group.Attributes) && convert.BoundTopic(group) == ""
 	joined.noteModel(broadcasts)
-	renews := group.ConsumeMessageOrderly && s.Config.AutoRenew
+	renews := isOrdered(group) && s.Config.AutoRenew
 	if !broadcasts && !renews {
 		return nil
 	}
@@ -134,4 +135,9 @@ func (s *Service) keep(c *call, broker string, sub subscription, joined *joinTim
 	})
 	joined.learn(reply)
 	return err
+}
+
+// isOrdered reports whether a group gets its messages in order. One of lite topics always does.
+func isOrdered(group *body.SubscriptionGroupConfig) bool {
+	return group.ConsumeMessageOrderly || convert.BoundTopic(group) != ""
 }

@@ -33,7 +33,8 @@
 // of their acks would multiply the writes by their number, so a new master may repeat messages.
 //
 // A proxy names its live clients from time to time (keep.go). That makes a client a member of a
-// broadcast before its first pop, and renews its ordered leases, whichever proxy has delivered them.
+// broadcast before its first pop, and renews its ordered or broadcast messages, whichever proxy has
+// delivered them.
 //
 // # Locking
 //

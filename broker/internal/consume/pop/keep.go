@@ -39,6 +39,7 @@ func (s *Service) Keep(call brokerapi.Call, req *brokerapi.KeepRequest, done bro
 	m.mu.Lock()
 	ask.Now = m.now()
 	ask.Deadline = ask.Now + req.InvisibleMs
+	r.member.keep(ask)
 	for _, src := range r.sources {
 		for _, op := range m.planner.Keep(src.key, ask) {
 			m.proposeLocked(op)

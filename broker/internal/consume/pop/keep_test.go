@@ -32,7 +32,7 @@ func (f *fixture) keepFor(client string, seconds int) {
 
 func (f *fixture) mark(ack brokerapi.Ack) {
 	var outcome brokertest.Outcome[brokerapi.ChangeInvisibleResult]
-	req := brokerapi.ChangeInvisibleRequest{Ack: ack, InvisibleMs: 1000, Suspend: true}
+	req := brokerapi.ChangeInvisibleRequest{Ack: ack, InvisibleMs: 1000, Suspend: true, Renewal: true}
 	check.NoError(f.t, f.service.ChangeInvisible(f.call, &req, &outcome))
 	f.flush()
 }
@@ -85,5 +85,35 @@ func TestKeepJoinsABroadcast(t *testing.T) {
 		f.Pass(2 * time.Minute)
 		check.Equal(t, "the join that another proxy learns", f.keep("a"), joinedMs)
 		f.pop(f.joining("a")).is("x")
+	})
+}
+
+func TestKeepRenewsTheMessagesOfAMember(t *testing.T) {
+	held := func(name string, test func(f *fixture, a option, ack brokerapi.Ack)) {
+		broadcast(t, name, func(_ *testing.T, f *fixture) {
+			a := f.joining("a")
+			f.send("x")
+			test(f, a, f.pop(a, invisible(1000)).is("x").own(0))
+		})
+	}
+	held("while it lives", func(f *fixture, a option, ack brokerapi.Ack) {
+		f.mark(ack)
+		f.keepFor("a", 5)
+		f.pop(a).is(nothing)
+	})
+	held("but not for ever", func(f *fixture, a option, ack brokerapi.Ack) {
+		f.mark(ack)
+		f.keepFor("a", 11)
+		check.Equal(f.t, "retries", f.pop(a).is("x").Messages[0].Redeliveries, 1)
+	})
+	held("but not one that may not have arrived", func(f *fixture, a option, _ brokerapi.Ack) {
+		f.keepFor("a", 1)
+		f.pop(a).is("x")
+	})
+	held("but not one that has failed", func(f *fixture, a option, ack brokerapi.Ack) {
+		f.mark(ack)
+		f.changeOwn(ack, 1000)
+		f.keepFor("a", 1)
+		f.pop(a).is("x")
 	})
 }

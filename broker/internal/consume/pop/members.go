@@ -75,6 +75,8 @@ type position struct {
 type handout struct {
 	due        int64 // the lease time from which it is delivered again
 	deliveries int64 // by this master
+	poppedMs   int64 // the wall time of the last delivery
+	marked     bool  // A proxy knows that the last delivery has arrived.
 }
 
 // memberNote is the stored form of a member.

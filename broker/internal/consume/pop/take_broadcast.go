@@ -161,6 +161,8 @@ func (r *request) collectForMember(src *source) error {
 		}
 		h.due = m.now() + r.InvisibleMs
 		h.deliveries++
+		h.poppedMs = m.Clock.NowMs()
+		h.marked = false
 	}
 	r.member.handouts += len(p.open) - wereOpen
 	r.Result.PopTimeMs = m.Clock.NowMs()
@@ -296,9 +298,24 @@ func (m *master) changeForMemberLocked(req *brokerapi.ChangeInvisibleRequest, du
 		return false
 	}
 	h.due = due
-	if req.Suspend {
+	h.marked = req.Marks()
+	if req.Suspend && !h.marked {
 		h.deliveries = max(h.deliveries-1, 0)
 	}
 	m.offerToMemberLocked(mb, req.QueueID)
 	return true
+}
+
+// keep renews the running deliveries that have reached the member. mb may be nil.
+func (mb *member) keep(ask lease.Keeping) {
+	if mb == nil {
+		return
+	}
+	for _, p := range mb.queues {
+		for _, h := range p.open {
+			if h.marked && h.due > ask.Now && h.poppedMs >= ask.OldestPopTime {
+				h.due = max(h.due, ask.Deadline)
+			}
+		}
+	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -82,8 +84,10 @@ func (s *Service) ChangeInvisible(
 		return err
 	}
 	kind := lmq.Extend
-	if req.Suspend {
+	if req.Suspend && !req.Marks() {
 		kind = lmq.Suspend
+	} else if req.Marks() && s.Store.Level() >= format.Level8 {
+		kind = lmq.Mark
 	}
 	op, err := m.resolve(kind, &req.Ack, name)
 	if err != nil {
@@ -105,6 +109,31 @@ func (s *Service) ChangeInvisible(
 		result.Stale = !open || endedEarly
 		m.polls.Active.Send()
 		done.Done(&result, err)
+	})
+	return nil
+}
+
+// Binds reports whether a consumer group reads lite topics.
+func (s *Service) Binds(group string) bool { return meta.LiteGroupOf(s.Meta.Group(group)).Parent != "" }
+
+// Keep is brokerapi.Popper.Keep for a consumer group of lite topics. It completes with 0, because such a group
+// has no broadcast to join.
+func (s *Service) Keep(_ brokerapi.Call, req *brokerapi.KeepRequest, done brokerapi.Completion[int64]) error {
+	m, err := s.accepting()
+	if err != nil {
+		return err
+	}
+	if err := s.CheckLease("", req.InvisibleMs); err != nil {
+		return err
+	}
+	op := lmq.Op{
+		Kind: lmq.Keep, GroupKey: lmq.GroupKey{Group: req.Group, Parent: req.Topic},
+		InvisibleMs: max(req.InvisibleMs, 0),
+	}
+	op.Items = s.Table.Kept(op.GroupKey, req.Client, s.Clock.NowMs()-req.KeepForMs)
+	m.settle(op, func(err error) {
+		m.polls.Active.Send()
+		done.Done(new(int64), err)
 	})
 	return nil
 }

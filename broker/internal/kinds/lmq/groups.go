@@ -47,11 +47,13 @@ type consumers struct {
 	// ownersChanged counts the changes of groups and clients, and ownersSaved is its saved value.
 	ownersChanged, ownersSaved uint64
 
-	// Invariant: a lease that is removed from leases is in neither running nor attempts.
+	// Invariant: a lease that is removed from leases is not in running, attempts or marked.
 	leases   map[readerKey]*lease
 	running  heap.Heap[*lease]
 	attempts map[string][]*lease // by the id of the attempt that took them
-	claimed  map[readerKey]struct{}
+	// marked holds the leases that have had a Mark, by the receipt.Holder of their attempts.
+	marked  map[string]map[*lease]struct{}
+	claimed map[readerKey]struct{}
 }
 
 func newConsumers() consumers {
@@ -60,6 +62,7 @@ func newConsumers() consumers {
 		groups:  map[GroupKey]*group{}, groupsByID: map[ownerID]*group{}, clientsByID: map[ownerID]*client{},
 		farLinks: map[linkKey]slot{},
 		leases:   map[readerKey]*lease{}, attempts: map[string][]*lease{}, claimed: map[readerKey]struct{}{},
+		marked: map[string]map[*lease]struct{}{},
 	}
 }
 

@@ -51,6 +51,8 @@ const (
 	suspended
 	// ackedBefore means that an earlier delivery was acknowledged.
 	ackedBefore
+	// marked means that the delivery has reached its push consumer. See Mark.
+	marked
 )
 
 func (l *lease) find(offset int64) *held {
@@ -121,9 +123,12 @@ func (m *memory) addLease(l *lease) {
 	if l.attempt != "" {
 		m.attempts[l.attempt] = append(m.attempts[l.attempt], l)
 	}
+	if slices.ContainsFunc(l.held, func(h held) bool { return h.flags&marked != 0 }) {
+		m.listMarked(l)
+	}
 }
 
-// settleLocked applies an Ack, an Extend or a Suspend.
+// settleLocked applies an operation on one delivery.
 func (t *Table) settleLocked(g *group, storeMs int64, op *Op, item *Item) {
 	l, h := t.findDelivery(g, item)
 	if h == nil {
@@ -132,15 +137,22 @@ func (t *Table) settleLocked(g *group, storeMs int64, op *Op, item *Item) {
 		}
 		return
 	}
+	if op.Kind == Keep && h.flags&marked == 0 {
+		return
+	}
 	if op.Kind == Ack {
 		h.flags |= acked
 	} else {
 		h.sinceMs = storeMs
 		h.invisibleMs = op.InvisibleMs
 		h.deadline = t.clock.Ms() + op.InvisibleMs
-		h.flags &^= suspended
-		if op.Kind == Suspend {
+		h.flags &^= suspended | marked
+		switch op.Kind {
+		case Suspend:
 			h.flags |= suspended
+		case Mark, Keep:
+			h.flags |= marked
+			t.listMarked(l)
 		}
 	}
 	t.advanceLocked(g, l)
@@ -196,6 +208,7 @@ func (t *Table) endLeaseLocked(k readerKey) {
 	}
 	delete(t.leases, k)
 	t.running.Remove(l.index)
+	t.unlistMarked(l)
 	if rest := slices.DeleteFunc(t.attempts[l.attempt], func(o *lease) bool { return o == l }); len(rest) > 0 {
 		t.attempts[l.attempt] = rest
 	} else {

@@ -225,7 +225,7 @@ func (w *world) consume() {
 		return
 	case n < 70 && len(w.deliveries) > 0:
 		op = w.deliveries[max(0, len(w.deliveries)-1-w.IntN(6))]
-		op.Kind, op.InvisibleMs = pick(w, []OpKind{Ack, Ack, Ack, Extend, Suspend}), w.Int64N(100)
+		op.Kind, op.InvisibleMs = pick(w, []OpKind{Ack, Ack, Ack, Extend, Suspend, Mark, Keep}), w.Int64N(100)
 	case n < 90:
 		op.Kind = pick(w, []OpKind{Subscribe, Subscribe, SubscribeAlone, SubscribeIfFree, Unsubscribe})
 		op.Items = []Item{item}

@@ -41,6 +41,11 @@ const (
 	Expire
 	// Import makes each item an empty queue that goes on at End, unless it has had a message.
 	Import
+	// Mark is an Extend by which a proxy states that the message has reached its push consumer. Any other
+	// change of the message's time ends the mark. It needs format level 8.
+	Mark
+	// Keep is an Extend that is void unless the message has a mark, and that leaves it. It needs format level 8.
+	Keep
 
 	opKindEnd
 )
@@ -139,7 +144,7 @@ func (t *Table) applyOpLocked(at, storeMs int64, op *Op) {
 		for i := 0; g != nil && i < len(op.Items); i++ {
 			t.takeLocked(g, storeMs, op, &op.Items[i])
 		}
-	case Ack, Extend, Suspend:
+	case Ack, Extend, Suspend, Mark, Keep:
 		for i := 0; g != nil && i < len(op.Items); i++ {
 			t.settleLocked(g, storeMs, op, &op.Items[i])
 		}
