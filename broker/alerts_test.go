@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -119,6 +120,41 @@ func TestReaderOfTheClusterCannotSpeakForAProxy(t *testing.T) {
 	monitor.ok(code.ListProxies, nil, nil)
 	monitor.refused(code.AnnounceProxy, nil, stop, code.NoPermission, "servers of the cluster")
 	root.ok(code.AnnounceProxy, nil, stop)
+}
+
+func TestADeadProxyIsRememberedThroughARestart(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		restart := func() {
+			time.Sleep(time.Second)
+			b.stop()
+			b.start()
+		}
+		missed := func() (names []string) {
+			var c adminext.Conditions
+			check.NoError(t, json.Unmarshal(b.client.call(code.GetAlertConditions, nil, nil).Body, &c))
+			for _, r := range c.Processes {
+				if !r.Stopped && r.AgeMs > time.Minute.Milliseconds() {
+					names = append(names, r.Instance)
+				}
+			}
+			return names
+		}
+		b.client.ok(code.AnnounceProxy, nil, `{"host":"dead","port":1}`)
+		b.client.ok(code.AnnounceProxy, nil, `{"host":"alive","port":1}`)
+		time.Sleep(time.Hour)
+		b.client.ok(code.AnnounceProxy, nil, `{"host":"alive","port":1}`)
+		restart()
+		check.Equal(t, "before a proxy can announce itself", fmt.Sprint(missed()), "[]")
+		time.Sleep(time.Minute)
+		b.client.ok(code.AnnounceProxy, nil, `{"host":"alive","port":1}`)
+		check.Equal(t, "after a restart", fmt.Sprint(missed()), "[dead:1]")
+
+		b.client.ok(code.AnnounceProxy, nil, `{"host":"dead","port":1,"stopped":true}`)
+		restart()
+		time.Sleep(2 * time.Minute)
+		check.Equal(t, "after one is forgotten", fmt.Sprint(missed()), "[alive:1]")
+	})
 }
 
 func TestLagInSurvivorsHasAnAge(t *testing.T) {

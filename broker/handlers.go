@@ -4,7 +4,6 @@ import (
 	"runtime"
 
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
-	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/rpc"
@@ -86,10 +85,9 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement, LMQs: b.derived.lmqs, Dedup: b.dedup}
 	h.Samples = rpc.SampleHandlers{Samples: b.samples, Guard: &b.server.Guard}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
-	processes := alerts.NewProcesses(b.clk)
 	h.Clients.Proxies = &h.Proxies
 	h.Proxies.Clock = b.clk
-	h.Proxies.Heard = processes.PutProxy
+	h.Proxies.Heard = b.roster.PutProxy
 	h.Quotas = rpc.QuotaHandlers{Access: b.access, Report: b.reportQuotas}
 
 	h.Replication = rpc.ReplicationHandlers{
@@ -100,7 +98,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Settings = rpc.SettingsHandlers{Settings: b.settings, Guard: &b.server.Guard}
 	h.Status = rpc.StatusHandlers{
 		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Report,
-		Adapter: adapter, Duplicates: duplicates, Processes: processes, Visible: b.server.Guard.VisibleTopics,
+		Adapter: adapter, Duplicates: duplicates, Processes: b.roster, Visible: b.server.Guard.VisibleTopics,
 		LargestTopics: func() []inspect.TopicSize { return inspect.Largest(b.store.Queues, b.store.Log.Min()) },
 	}
 	h.Store = rpc.StoreHandlers{

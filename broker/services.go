@@ -128,6 +128,7 @@ type services struct {
 
 	account       *account.Reporter
 	history       *history.Service
+	roster        *alerts.Roster
 	deadLetters   *deadletter.Service
 	locator       *locate.Service
 	inspector     *inspect.Service
@@ -171,6 +172,11 @@ func (b *Broker) createServices() error {
 		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
 		Unread: b.unread,
 	}
+	b.roster = &alerts.Roster{
+		Processes: alerts.NewProcesses(b.clk), Tables: b.store.State, Level: b.store.Level, Log: b.log,
+		Began: b.clk.Now(),
+	}
+	b.journal.Register("proxies and mirrors", b.roster)
 	b.journal.Register("members", b.sessions)
 	b.journal.Register("retention by topic", b.expiry)
 	b.journal.Register("retention of the group", &expiry.Group{

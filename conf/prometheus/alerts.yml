@@ -17,7 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
-          description: "Start the host or process, and read its log. If it runs, check its address and the network. If the host is gone for good, run `castor init OTHER_HOSTS NEW_HOST`, and install the new host's folder. Then run `castor host replace HOST NEW_HOST`. If the proxy is gone for good, run `castor admin forgetProxy -p PROXY`."
+          description: "Start the host or process, and read its log. If it runs, check its address and the network. If the host is gone for good, run `castor init OTHER_HOSTS NEW_HOST`, and install the new host's folder. Then run `castor host replace HOST NEW_HOST`. If the proxy or mirror is gone for good, run `castor admin forgetProxy -p PROXY`."
 
       - alert: CastorProcessNotReady
         expr: >-

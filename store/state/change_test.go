@@ -70,6 +70,7 @@ func everyKind() []Change {
 		Mark(),
 		DefinitionOp("entries"),
 		HistoryPut("01", "User:u", "{}"),
+		ProcessPut("proxy h:1", "{}"),
 		KeptPut("Topic:T", "01", 1, "rows"),
 		RestoredPut("T", LogRanges{{From: 1, To: 5}}),
 		QueueUnits("T", 2, 7, "\x00\xff"),

@@ -49,8 +49,9 @@ const (
 	KindGracePut         Kind = 44
 	KindFilteredPut      Kind = 45
 	KindUnsubscribe      Kind = 46
+	KindProcessPut       Kind = 47
 
-	kindEnd Kind = 47
+	kindEnd Kind = 48
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -136,6 +137,7 @@ var kinds = [kindEnd]kind{
 	KindKeepFromPut:      {"KeepFromPut", []field{fieldTopic, fieldQueueID, fieldOffset}, topicQueueKey, 0},
 	KindGracePut:         {"GracePut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 	KindFilteredPut:      {"FilteredPut", []field{fieldGroup, fieldTopic, fieldQueueID, fieldData}, queueKey, 0},
+	KindProcessPut:       {"ProcessPut", []field{fieldGroup, fieldData}, []field{fieldGroup}, 0},
 	KindUnsubscribe:      {"Unsubscribe", groupTopicKey, nil, 0},
 	KindSubscriptionPut:  {"SubscriptionPut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 }

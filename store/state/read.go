@@ -228,6 +228,7 @@ func (t *Tables) Changes() []Change {
 		out = append(out, SettingPut(e.key.first, e.value))
 	}
 	out = append(out, t.History()...)
+	out = append(out, t.Processes()...)
 	out = append(out, t.Kept("")...)
 	for _, e := range entriesOf(&t.restored, "", "") {
 		out = append(out, Change{Kind: KindRestoredPut, Topic: e.key.first, Data: e.value})

@@ -36,6 +36,7 @@ type Tables struct {
 	filtered      table[string]
 	keepFrom      table[int64]
 	graces        table[string]
+	processes     table[string]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -78,6 +79,7 @@ func NewTables() *Tables {
 		KindFilteredPut:      &t.filtered.rows,
 		KindKeepFromPut:      &t.keepFrom.rows,
 		KindGracePut:         &t.graces.rows,
+		KindProcessPut:       &t.processes.rows,
 	}
 	return t
 }
@@ -231,7 +233,7 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
-	case KindHistoryPut, KindKeptPut, KindGracePut, KindFilteredPut:
+	case KindHistoryPut, KindKeptPut, KindGracePut, KindFilteredPut, KindProcessPut:
 		return c.Data == ""
 	}
 	return false
@@ -279,6 +281,8 @@ func (t *Tables) set(c *Change) {
 		t.settings.set(k, strings.Clone(c.Data))
 	case KindHistoryPut:
 		setRow(&t.history, k, strings.Clone(c.Data))
+	case KindProcessPut:
+		setRow(&t.processes, k, strings.Clone(c.Data))
 	case KindKeptPut:
 		setRow(&t.kept, k, strings.Clone(c.Data))
 	case KindKeepFromPut:

@@ -15,8 +15,9 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// ForgetProxies makes the brokers forget the proxies with a proxyName, a NAME:PORT or an IP address, and
-// returns how many it has found. One that still runs announces itself again.
+// ForgetProxies makes the brokers forget the proxies with a proxyName, a NAME:PORT or an IP address, or the
+// mirror with an instance name, and returns how many it has found.
+// One that still runs announces itself again.
 // The client sends the brokers the announcement of an orderly stop on their behalf. The status
 // believes the newest announcement that any broker has, so a broker that cannot be reached is no
 // error as long as another one answers.
@@ -32,7 +33,7 @@ func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ e
 		answers[i], errs[i] = cluster.Body[adminext.Conditions](r, err)
 	})
 	var reached []string
-	stops := map[string]adminext.Proxy{}
+	stops := map[string]request{}
 	for i, b := range brokers {
 		if rc := Code(errs[i]); rc != 0 && rc != code.RequestCodeNotSupported {
 			return 0, fmt.Errorf("list the proxies: %w", errs[i])
@@ -42,10 +43,8 @@ func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ e
 		}
 		reached = append(reached, b.Addr)
 		for _, r := range answers[i].Processes {
-			if r.Kind == "proxy" && !r.Stopped && namesProxy(name, r) {
-				host, port, _ := net.SplitHostPort(r.Instance)
-				number, _ := strconv.Atoi(port)
-				stops[r.Instance] = adminext.Proxy{Host: host, Port: number, Stopped: true}
+			if stop, isNamed := stopOf(name, r); isNamed && !r.Stopped {
+				stops[r.Instance] = stop
 			}
 		}
 	}
@@ -53,13 +52,25 @@ func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ e
 		return 0, errors.Join(append([]error{errors.New("no broker lists its proxies")}, errs...)...)
 	}
 	return len(stops), ForEach(reached, func(addr string) error {
-		for _, p := range stops {
-			if err := c.Do(ctx, addr, request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&p)}); err != nil {
+		for _, stop := range stops {
+			if err := c.Do(ctx, addr, stop); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// stopOf returns the request by which a process tells of its stop, and reports whether a name stands for it.
+func stopOf(name string, r adminext.ProcessReport) (_ request, isNamed bool) {
+	if r.Kind != "proxy" {
+		stop := adminext.ProcessReport{Instance: r.Instance, Job: r.Job, Stopped: true}
+		return request{Code: code.ReportMirror, Body: fastjson.Marshal(&stop)}, name == r.Instance
+	}
+	host, port, _ := net.SplitHostPort(r.Instance)
+	number, _ := strconv.Atoi(port)
+	stop := adminext.Proxy{Host: host, Port: number, Stopped: true}
+	return request{Code: code.AnnounceProxy, Body: fastjson.Marshal(&stop)}, namesProxy(name, r)
 }
 
 func namesProxy(name string, r adminext.ProcessReport) bool {

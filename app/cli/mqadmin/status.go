@@ -48,11 +48,11 @@ func statusCommands() []command {
 			required("t", "to", kindName, "a broker group of the cluster that it joins"),
 		},
 	}, {
-		name: "forgetProxy", brief: "Ends the alert about a proxy that is gone for good. Castor only.",
+		name: "forgetProxy", brief: "Ends the alert about a proxy or mirror that is gone for good. Castor only.",
 		example: "-p mq3",
 		run:     forgetProxy,
 		options: []option{
-			required("p", "proxy", kindName, "its proxyName or IP address, or NAME:PORT as the status shows it"),
+			required("p", "proxy", kindName, "a proxyName or IP address, or the name that the status shows"),
 		},
 	}}
 }

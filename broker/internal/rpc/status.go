@@ -25,7 +25,7 @@ type StatusHandlers struct {
 	Status func() map[string]string
 	// Conditions returns the cases of the shipped alert rules on this broker.
 	Conditions func() adminext.Conditions
-	Processes  *alerts.Processes
+	Processes  *alerts.Roster
 	// LargestTopics is inspect.Largest, and Visible is Guard.VisibleTopics.
 	LargestTopics func() []inspect.TopicSize
 	Visible       func(*remoting.Request) func(topic string) bool

@@ -34,8 +34,8 @@ var availability = []Rule{
 		Meaning: "A host, server or mirror is down.",
 		Remedy: "Start the host or process, and read its log. If it runs, check its address and the network. If " +
 			"the host is gone for good, run `castor init OTHER_HOSTS NEW_HOST`, and install the new host's folder. " +
-			"Then run `castor host replace HOST NEW_HOST`. If the proxy is gone for good, run `castor admin " +
-			"forgetProxy -p PROXY`.",
+			"Then run `castor host replace HOST NEW_HOST`. If the proxy or mirror is gone for good, run " +
+			"`castor admin forgetProxy -p PROXY`.",
 		See: []string{"replicas.md"},
 		PodRemedy: "Read the pod's events and log with kubectl describe and kubectl logs. If its volume is lost " +
 			"while the other pods are in sync, delete its claim and then the pod. `castor host list` " +

@@ -291,28 +291,36 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 	}
 }
 
-func TestMirrorsAreRememberedForAnHour(t *testing.T) {
+func TestAProcessIsRememberedUntilItStopsOrHasASuccessor(t *testing.T) {
 	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
 	m := NewProcesses(clk)
-	for _, body := range []string{`{"instance":"a"}`, `{"instance":"b"}`, `{"instance":"a","uptimeMs":7}`} {
-		check.NoError(t, m.PutMirror([]byte(body)))
-		clk.Advance(20 * time.Minute)
+	mirror := func(body string) { check.NoError(t, m.PutMirror([]byte(body))) }
+	pod := func(name string, uptime time.Duration) {
+		now := clk.NowMs()
+		m.PutProxy(adminext.Proxy{Host: name, Transient: true, SeenMs: now, StartedMs: now - uptime.Milliseconds()})
 	}
-	check.Equal(t, "reports", fmt.Sprint(m.List()),
-		"[{mirror b  0 false [] 2400000 <nil>   } {mirror a  7 false [] 1200000 <nil>   }]")
-	clk.Advance(21 * time.Minute)
-	check.Equal(t, "reports", len(m.List()), 1)
-}
-
-func TestOnlyATransientProxyIsForgotten(t *testing.T) {
-	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
-	m := NewProcesses(clk)
-	m.PutProxy(adminext.Proxy{Host: "pod", Transient: true})
+	expect := func(when, want string) {
+		var names []string
+		for _, r := range m.List() {
+			names = append(names, r.Instance)
+		}
+		check.Equal(t, when, strings.Join(names, " "), want)
+	}
+	mirror(`{"instance":"dead","job":"j","proxy":{},"conditions":[{}]}`)
+	mirror(`{"instance":"stopped","job":"k","stopped":true}`)
+	pod("pod", time.Hour)
+	pod("peer", time.Hour)
 	m.PutProxy(adminext.Proxy{Host: "host"})
-	check.NoError(t, m.PutMirror([]byte(`{"instance":"a","proxy":{}}`)))
+	clk.Advance(59 * time.Minute)
+	expect("within an hour", "dead stopped pod:0 peer:0 host:0")
 	clk.Advance(1000 * time.Hour)
-	list := m.List()
-	check.Equal(t, "reports", fmt.Sprint(len(list), " of ", list[0].Instance), "1 of host:0")
+	pod("peer", 2000*time.Hour)
+	mirror(`{"instance":"other","job":"k"}`)
+	expect("without successors", "dead pod:0 host:0 peer:0 other")
+	check.Equal(t, "old conditions", len(m.List()[0].Conditions), 0)
+	pod("next", 0)
+	mirror(`{"instance":"next","job":"j"}`)
+	expect("with them", "host:0 peer:0 other next:0 next")
 }
 
 func TestMirrorReportsAreBounded(t *testing.T) {
