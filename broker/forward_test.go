@@ -129,6 +129,47 @@ func TestRequestIsRepeatedOnlyAfterItsDeadline(t *testing.T) {
 	})
 }
 
+func TestFollowerStoresASendOnceAlthoughItRepeatsIt(t *testing.T) {
+	for name, fault := range map[string]func(*trio){
+		"the link breaks":  func(g *trio) { g.follower.Broker.client.Drop(g.master.Addr()) },
+		"the master stops": func(g *trio) { g.master.stop() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				g := startTrio(t, map[string]string{"groupAddress": ""})
+				// The master's answer is lost, and its log is not.
+				from := netip.MustParseAddrPort(g.master.Addr()).Addr()
+				networkOf(t).AddDelay(from, netip.MustParseAddrPort(g.follower.Addr()).Addr(), 100*time.Millisecond)
+				var faulty sync.WaitGroup
+				defer faulty.Wait()
+				faulty.Go(func() {
+					time.Sleep(150 * time.Millisecond)
+					fault(g)
+				})
+				sent := g.follower.client.send("T", 0, "second", "UNIQ_KEY", "b")
+				check.Equal(t, "the offset", sent.QueueOffset, 1)
+				time.Sleep(time.Second)
+				check.Equal(t, "messages", len(g.other.all("T", 0)), 2)
+			})
+		})
+	}
+}
+
+func TestRepeatedSendIsStoredAgainInATopicThatWasDeleted(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, nil)
+	h := sendToQueueZero("T")
+	h.Properties = propText("UNIQ_KEY", "a")
+	for range 2 {
+		b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 4), nil)
+		for range 2 {
+			b.client.ok(code.SendMessage, rocketmq.WithFields(h, rocketmq.ToolRepeatedField, "true"), "x")
+			b.wantStored("T", 1)
+		}
+		b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
+	}
+}
+
 func TestRepeatedSendThatIsRefusedMayBeStored(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startTrio(t, map[string]string{"groupAddress": ""})

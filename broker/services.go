@@ -322,6 +322,7 @@ func (b *Broker) createKinds() {
 	b.progress = b.offsets.Progress(lateKinds{b}.Table())
 	b.dedup = dedup.New(dedup.Deps{
 		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup,
+		Index: b.store.Index, Queues: b.store.Queues, Dispatched: b.store.Dispatched,
 	})
 	b.deadLetters = &deadletter.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,

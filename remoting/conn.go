@@ -520,7 +520,7 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 		c.version.Store(int32(r.Version))
 	}
 	r.Conn, r.User, r.frame, r.since, r.state, r.checked = c, "", frame, c.active.Load(), fresh, false
-	r.mayBeStored = false
+	r.doubt = Doubt{}
 	if !r.IsOneway() {
 		c.requests.Add(1)
 	}

@@ -67,8 +67,8 @@ func (r *Request) Acknowledge() {
 }
 
 // ForwardAndWait is ForwardWith, but asks for a reply to a one-way request too, and so can report
-// that it was not served. Once the outcome of a send is unknown, any later refusal of r reaches its
-// client as SERVICE_NOT_AVAILABLE.
+// that it was not served. It keeps the Doubt of a send, which marks the later copies and applies to
+// the answer that the client gets.
 func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, mark string, h header.Appender) error {
 	c, err := cl.Conn(ctx, addr)
 	if err != nil {
@@ -78,21 +78,21 @@ func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, m
 	isSend := rocketmq.IsSend(code.Request(r.Code))
 	if isSend {
 		cmd.Enc = header.Binary // It is cheaper on both servers.
+		h = r.doubt.Mark(h)
 	}
 	reply, err := c.callBatched(ctx, &cmd, h, r.Body, r.GiveTurn)
-	if err != nil {
-		if isSend && !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrTooManyCalls) {
-			r.mayBeStored = true
+	if err == nil {
+		if _, passed := reply.Ext(mark); passed {
+			return ErrPassedOn
 		}
+	}
+	if isSend {
+		r.doubt.Note(reply, err)
+	}
+	if err != nil {
 		return err
 	}
-	if _, passed := reply.Ext(mark); passed {
-		return ErrPassedOn
-	}
 	rc := code.Response(reply.Code)
-	if isSend && rc == code.ServiceNotAvailable && !rocketmq.IsBusyRefusal(reply.Remark) {
-		r.mayBeStored = true
-	}
 	if rc == code.ServiceNotAvailable || rc == code.SystemBusy {
 		if !rocketmq.IsQuotaRefusal(reply.Remark) {
 			return reply.Err()

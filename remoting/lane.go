@@ -114,7 +114,7 @@ func (l *Lane) adopt(r *Request) *Request {
 	}
 	own.Flag = r.Flag // A replayed heartbeat is oneway, unlike its frame.
 	own.Code = r.Code
-	own.mayBeStored = r.mayBeStored
+	own.doubt = r.doubt
 	own.charge = r.charge
 	r.charge = 0
 	r.state = parked

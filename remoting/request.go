@@ -53,8 +53,8 @@ type Request struct {
 	turn    *turn // in that lane, if it has them
 	// contained is set while a server's reader, which fails a request that panics, serves this one.
 	contained bool
-	// mayBeStored is set for a send once a forwarded copy of it has had an unknown outcome.
-	mayBeStored bool
+	// doubt has the outcomes of the forwarded copies of a send.
+	doubt Doubt
 }
 
 // Age is how long ago the request came, to the millisecond.
@@ -94,9 +94,9 @@ type Ticket struct {
 	oneway      bool
 	held        bool
 	failed      bool
-	ignoresCode bool // The peer takes any answer for a success.
-	givesUp     bool // The request is a send that the peer does not repeat after SYSTEM_BUSY.
-	mayBeStored bool // See Request.
+	ignoresCode bool  // The peer takes any answer for a success.
+	givesUp     bool  // The request is a send that the peer does not repeat after SYSTEM_BUSY.
+	doubt       Doubt // See Request.
 }
 
 // Park tells that the request will be answered later through the ticket.
@@ -118,7 +118,7 @@ func (r *Request) Unpark() {
 func (r *Request) ticket() Ticket {
 	t := Ticket{
 		Conn: r.Conn, since: r.since, opaque: r.Opaque, code: code.Request(r.Code), enc: r.Enc, oneway: r.IsOneway(),
-		mayBeStored: r.mayBeStored,
+		doubt: r.doubt,
 	}
 	// Apache's Go client does not look at the code in the answer to a send-back, and commits its
 	// offset past the message (pushConsumer.sendMessageBack). Without an answer, it consumes the
@@ -191,10 +191,7 @@ func (t Ticket) Fail(err error) {
 
 func (t Ticket) put(rc code.Response, remark string, h header.Appender, b []byte, more Body) {
 	t.Settle()
-	if t.mayBeStored && rocketmq.IsRefusal(rc, remark) {
-		rc = code.ServiceNotAvailable
-		remark = rocketmq.MarkInDoubt(remark)
-	}
+	rc, remark = t.doubt.Verdict(rc, remark)
 	if t.givesUp && rc == code.SystemBusy {
 		rc = code.ServiceNotAvailable
 		remark = rocketmq.MarkBusy(remark)

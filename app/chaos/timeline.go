@@ -76,9 +76,6 @@ func (t *timeline) end(now time.Time) {
 func (t *timeline) excuse(b workload.Breach) workload.Exemption {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if send, ok := b.RepeatedSend(); ok && t.mayBeForwardedLocked(send.Request) {
-		return workload.Forwarded
-	}
 	jumped := slices.ContainsFunc(t.jumps, b.Span.Overlaps)
 	switch b.Promise {
 	case workload.NotEarly:
@@ -146,17 +143,4 @@ func (t *timeline) inOutageLocked(r workload.Request) bool {
 	}
 	return r.Succeeded() && !t.afterEndLocked(r) &&
 		!slices.ContainsFunc(t.terms, func(term term) bool { return term.Overlaps(quiet) })
-}
-
-// mayBeForwardedLocked reports whether another broker may have been the master during a request. The
-// time between two terms can belong to either.
-func (t *timeline) mayBeForwardedLocked(r workload.Request) bool {
-	for i, term := range t.terms {
-		begun := i == 0 || r.End.After(t.terms[i-1].End)
-		over := i+1 < len(t.terms) && r.Begin.After(t.terms[i+1].Begin)
-		if term.master != r.Addr && begun && !over {
-			return true
-		}
-	}
-	return false
 }

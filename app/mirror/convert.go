@@ -44,6 +44,7 @@ type batch struct {
 	bornMs                  int64
 	sysFlag, reconsumeTimes int32
 	items                   []message.BatchItem
+	isRepeated              bool // An earlier send of some items may be stored, or still be on its way.
 }
 
 // nextBatch converts a prefix of records, whose first must be selected, into at most limit copies.

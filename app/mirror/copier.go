@@ -44,6 +44,7 @@ type copier struct {
 	aligned     bool      // No request has failed since the last alignment.
 	verified    time.Time // When the target was last known to match the checkpoint.
 	singleUntil int64     // Messages below this offset are sent one by one.
+	doubtUntil  int64     // Messages below this offset may have been sent before the last alignment.
 	pendingMs   int64     // Store time of the message that the copier has reached; 0 at the end.
 }
 
@@ -73,6 +74,7 @@ func (c *copier) realign(ctx context.Context) error {
 	before := c.Next
 	c.filters = func(r *record) bool { return !c.rules.selects(r) && !slices.Contains(c.rules.skip, r.offset) }
 	cut, err := c.align(ctx)
+	c.doubtUntil = c.Next + pageSize // The send may also have been that of another instance.
 	if cut.source || cut.target {
 		c.counts.truncations.Add(1)
 		c.log.Warn("a queue has lost its newest messages or was recreated; resuming after the last common message",
@@ -153,6 +155,7 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 	if err := c.verifyTarget(ctx, false); err != nil {
 		return err
 	}
+	b.isRepeated = c.Next < c.doubtUntil
 	offset, err := c.send(ctx, b)
 	switch rc := adminclient.Code(err); {
 	case len(b.items) > 1 && rc == code.SystemError: // Apache RocketMQ's code for an oversized batch.

@@ -23,6 +23,7 @@
 //
 //   - A queue's destination is stored before its first message is sent, and never changes.
 //   - A queue has one send in flight. After any failure, the target is read before the next send.
+//     The sends that follow are marked, so that Castor stores them once even if the failed one arrives late.
 //   - A send begins at the checkpoint, so each earlier message is copied, filtered or a loss.
 //   - A checkpoint is used only while both queues still hold the messages that it names.
 //   - A loss is stored, in a checkpoint or a later copy, before status sees the queue pass it.

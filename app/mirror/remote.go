@@ -78,9 +78,13 @@ func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 			data = message.AppendBatchItem(data, item.Flag, item.Body, item.Properties)
 		}
 	}
+	var fields header.Appender = h
+	if b.isRepeated {
+		fields = rocketmq.WithFields(h, rocketmq.ToolRepeatedField, "true")
+	}
 	var stored header.SendMessageResponse
 	err := q.on.onMaster(q.broker, func(addr string) error {
-		r, err := q.on.call(ctx, addr, rc, h, data)
+		r, err := q.on.call(ctx, addr, rc, fields, data)
 		if err != nil {
 			return err
 		}

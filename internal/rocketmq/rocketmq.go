@@ -25,6 +25,9 @@ const (
 	ConsumerField = HopField + "Consumer"
 	// OnewayField marks a forwarded request whose client waits for no reply.
 	OnewayField = HopField + "Oneway"
+	// RepeatedField marks a send of which an earlier attempt may have been stored. In the answer, it says that
+	// the master has looked for that attempt.
+	RepeatedField = HopField + "Repeated"
 	// HopWaitedField holds the milliseconds for which a replica has been repeating a poll.
 	HopWaitedField = HopField + "Waited"
 	// PollSliceField limits how long the master holds one part of a forwarded poll.
@@ -57,6 +60,10 @@ const OriginField = "castorOrigin"
 
 // TurnField marks a forwarded request that has had its turn at a follower.
 const TurnField = HopField + "Turn"
+
+// ToolRepeatedField is the RepeatedField of a tool. The request's signature covers it, so Apache's brokers
+// accept it too, and ignore it.
+const ToolRepeatedField = "castorRepeated"
 
 // RetriedField marks a message that a proxy sends back because the broker has delivered it too often. Its
 // failure has been counted at its first redelivery.

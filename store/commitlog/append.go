@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/message"
@@ -22,6 +23,8 @@ type Entry struct {
 	Fence *Fence
 	// Deadline, if set, must not have passed, or the whole append is refused as for its Fence.
 	Deadline time.Time
+	// Unless, if set, must still be false, or the whole append is refused with ErrOutdated.
+	Unless *atomic.Bool
 	// FreesSpace marks a record that allows segments to be deleted. It may use up a full log.
 	FreesSpace bool
 	// LiftsPin marks a copy of a pinned record. It may use a part of a full log's reserve.
@@ -76,8 +79,8 @@ func (l *Log) appendEntriesLocked(entries []Entry, total int) (end int64, err er
 	if err := l.readyLocked(TakesOwn); err != nil {
 		return 0, err
 	}
-	if l.fencedLocked(entries) {
-		return 0, ErrFenced
+	if err := l.checkConditionsLocked(entries); err != nil {
+		return 0, err
 	}
 	if l.reservedLocked(&entries[0], total) {
 		return 0, ErrFull

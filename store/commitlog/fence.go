@@ -24,17 +24,19 @@ func (l *Log) Valid(f *Fence) bool {
 	return f != nil && !f.revoked.Load() && f.generation == l.generation.Load()
 }
 
-// fencedLocked reports whether any entry carries a fence that is no longer valid, or a deadline that
-// has passed.
-func (l *Log) fencedLocked(entries []Entry) bool {
+// checkConditionsLocked returns an error if the Fence, the Deadline or the Unless of any entry forbids the append.
+func (l *Log) checkConditionsLocked(entries []Entry) error {
 	for i := range entries {
 		e := &entries[i]
 		if e.Fence != nil && !l.Valid(e.Fence) {
-			return true
+			return ErrFenced
 		}
 		if !e.Deadline.IsZero() && time.Until(e.Deadline) <= 0 {
-			return true
+			return ErrFenced
+		}
+		if e.Unless != nil && e.Unless.Load() {
+			return ErrOutdated
 		}
 	}
-	return false
+	return nil
 }

@@ -70,6 +70,8 @@ var (
 	ErrBehind = errors.New("commit log: the write is refused as busy, because the disk does not keep up")
 	// ErrFenced means that the log does not take such records now; see Mode.
 	ErrFenced = errors.New("commit log: write refused because the broker's role has changed or the request is outdated")
+	// ErrOutdated means that the caller has to decide anew what to append; see Entry.Unless.
+	ErrOutdated = errors.New("commit log: the write is refused, because what it was decided on has changed")
 	// ErrGap means that the bytes of a master do not begin where the log ends.
 	ErrGap = errors.New("commit log: replicated data does not continue at the end of the log")
 	// ErrRaw means that the bytes of a master are no chain of records.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -69,7 +68,8 @@ func IsOverQuota(err error) bool {
 // DeliverAll is Deliver for messages that BatchLength allows together. A broker stores all of them
 // or none, and it has stored none if the error is no DoubtError. Unless waitsForQuota is set, a
 // quota's refusal is returned at once, so that the caller can send less. mayRepeat reports that
-// an attempt before the successful one may have stored the messages too.
+// an attempt before the successful one may have stored the messages too, because the broker does
+// not recognize a repetition, as Apache's do not.
 func (c *Client) DeliverAll(
 	ctx context.Context, q *Queue, list []Outgoing, waitsForQuota bool,
 ) (mayRepeat bool, _ error) {
@@ -80,17 +80,17 @@ func (c *Client) DeliverAll(
 			return false, err
 		}
 	}
-	var inDoubt bool
+	a := attempts{born: c.Clock.Now()}
 	var overQuota error
 	err := c.followFailover(ctx, q, func() error {
-		result, err := c.sendAll(ctx, *q, named)
-		if err == nil && result.Status != sendStatuses[code.Success] {
-			err = fmt.Errorf("the broker did not confirm the message: the send ended with %s", result.Status)
-		}
-		if err != nil && mayHaveStored(err) {
-			inDoubt = true
-		}
-		if IsOverQuota(err) && !waitsForQuota && !inDoubt {
+		isRepeated := a.doubt.MayBeStored()
+		result, err := c.sendAll(ctx, *q, named, &a)
+		switch {
+		case err == nil && result.Status != sendStatuses[code.Success]:
+			return fmt.Errorf("the broker did not confirm the message: the send ended with %s", result.Status)
+		case err == nil:
+			mayRepeat = isRepeated && !result.isStoredOnce
+		case IsOverQuota(err) && !waitsForQuota && !a.doubt.MayBeStored():
 			overQuota = err
 			return nil
 		}
@@ -98,29 +98,17 @@ func (c *Client) DeliverAll(
 	})
 	switch {
 	case err == nil:
-		return inDoubt, overQuota
-	case inDoubt:
+		return mayRepeat, overQuota
+	case a.doubt.MayBeStored():
 		return false, DoubtError{err}
 	}
 	return false, err
 }
 
-// mayHaveStored reports whether the failure of a send leaves its outcome open.
-func mayHaveStored(err error) bool {
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
-		return false
-	}
-	switch Code(err) {
-	case 0, code.SystemError, code.SystemBusy, code.ServiceNotAvailable, code.FlowControl, code.NotLeaderForQueue:
-		return !IsOverQuota(err)
-	}
-	return false
-}
-
 // sendAll is Send for messages that have their ids. The result is that of the first.
-func (c *Client) sendAll(ctx context.Context, q Queue, list []Outgoing) (*SendResult, error) {
+func (c *Client) sendAll(ctx context.Context, q Queue, list []Outgoing, a *attempts) (*SendResult, error) {
 	if len(list) == 1 {
-		return c.Send(ctx, q, list[0])
+		return c.sendOne(ctx, q, list[0], a)
 	}
 	var items []byte
 	for _, m := range list {
@@ -130,8 +118,8 @@ func (c *Client) sendAll(ctx context.Context, q Queue, list []Outgoing) (*SendRe
 		}
 		items = message.AppendBatchItem(items, content.Flag, content.Body, content.Properties)
 	}
-	h := sendHeader(q, &Outgoing{SysFlag: list[0].SysFlag}, c.Clock.Now())
-	return c.submit(ctx, q, batchRequest(h, items), list[0].Properties[message.PropUniqueKey])
+	h := sendHeader(q, &Outgoing{SysFlag: list[0].SysFlag}, a.born)
+	return c.submit(ctx, q, batchRequest(h, items), list[0].Properties[message.PropUniqueKey], &a.doubt)
 }
 
 // waiting returns the message with the property that asks for a confirmation.

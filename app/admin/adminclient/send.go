@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -80,11 +81,23 @@ type SendResult struct {
 	Status       string // The name of Java's SendStatus.
 	ID, OffsetID string
 	Offset       int64
+	// isStoredOnce is set if the broker has looked for the earlier attempts at a repeated send.
+	isStoredOnce bool
+}
+
+// attempts is what the attempts at one send share. A broker recognizes them by their born time and their ids.
+type attempts struct {
+	born  time.Time
+	doubt remoting.Doubt
 }
 
 // Send sends a message to a queue, without retries.
 func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, error) {
-	now := c.Clock.Now()
+	return c.sendOne(ctx, q, m, &attempts{born: c.Clock.Now()})
+}
+
+func (c *Client) sendOne(ctx context.Context, q Queue, m Outgoing, a *attempts) (*SendResult, error) {
+	now := a.born
 	m = *m.withID(now).waiting()
 	content, err := m.Content()
 	if err != nil {
@@ -96,7 +109,7 @@ func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, er
 	if m.IsCopy && content.NeedsBatch(q.Topic, m.KeepsQueue, now.UnixMilli()) {
 		req = batchRequest(h, message.AppendBatchItem(nil, content.Flag, content.Body, content.Properties))
 	}
-	return c.submit(ctx, q, req, m.Properties[message.PropUniqueKey])
+	return c.submit(ctx, q, req, m.Properties[message.PropUniqueKey], &a.doubt)
 }
 
 // sendHeader returns the header of a message, without its properties.
@@ -121,8 +134,14 @@ func batchRequest(h *header.SendMessageRequestV2, items []byte) request {
 }
 
 // submit makes the request of a send, whose first message has the given id.
-func (c *Client) submit(ctx context.Context, q Queue, req request, id string) (*SendResult, error) {
+func (c *Client) submit(
+	ctx context.Context, q Queue, req request, id string, doubt *remoting.Doubt,
+) (*SendResult, error) {
+	if doubt.MayBeStored() {
+		req.Header = rocketmq.WithFields(req.Header, rocketmq.ToolRepeatedField, "true")
+	}
 	r, err := c.Call(ctx, q.Addr, req)
+	doubt.Note(r, err)
 	if r == nil {
 		return nil, err
 	}
@@ -135,9 +154,10 @@ func (c *Client) submit(ctx context.Context, q Queue, req request, id string) (*
 		return nil, err
 	}
 	q.QueueID = stored.QueueID
+	_, hasSearched := r.Ext(rocketmq.RepeatedField)
 	return &SendResult{
 		Queue: q.MessageQueue, Status: status, ID: id,
-		OffsetID: stored.MsgID, Offset: stored.QueueOffset,
+		OffsetID: stored.MsgID, Offset: stored.QueueOffset, isStoredOnce: hasSearched,
 	}, nil
 }
 

@@ -152,12 +152,12 @@ func (m *Message) Acknowledgement() (_ Send, ok bool) {
 }
 
 // storedOnce reports whether the message can have only one copy. A producer that repeats a send makes
-// another, and so may a replica that forwards it, unless the broker recognizes the repetition.
+// another, unless the broker recognizes the repetition.
 func (m *Message) storedOnce() bool {
 	if m.Flow.Kind == Deduplicated || m.Flow.Kind == Transaction {
 		return true
 	}
-	return !m.sending && len(m.Sends) == 1 && m.Sends[0].StoreHost == m.Sends[0].Addr
+	return !m.sending && len(m.Sends) == 1 && m.Sends[0].Succeeded()
 }
 
 func (m *Message) deliveriesTo(c Consumer) (list []*Delivery) {

@@ -47,7 +47,8 @@ const (
 	KeptAside  Exemption = "Offsets, locks, invisible times and acknowledgements of pops are not replicated " +
 		"while a broker serves consumers without enough replicas or without its master."
 	StaleRead Exemption = "A replica other than the current master can answer a query with an older value."
-	Forwarded Exemption = "A replica that forwards a request during a failover can repeat it."
+	Forwarded Exemption = "A send that Castor repeats can be stored twice while the broker group has a replica of " +
+		"an earlier release."
 	ClockStep Exemption = "With fewer, or if most clocks jump, a wrong clock can shorten a delay or an invisible time."
 )
 
@@ -71,9 +72,8 @@ type Breach struct {
 	Detail  string
 }
 
-// RepeatedSend returns the send whose repetition would explain the breach, if there is one. A replica
-// that becomes master while it forwards a send can store the message again, and the answer does not
-// show that. Deduplicated messages and transactions must be stored once even so.
+// RepeatedSend returns the send whose repetition would explain the breach, if there is one. Earlier releases
+// store a send again when a replica repeats it. Deduplicated messages and transactions must be stored once even so.
 func (b Breach) RepeatedSend() (_ Send, ok bool) {
 	m := b.Message
 	if m == nil || m.Flow.Kind == Deduplicated || m.Flow.Kind == Transaction {

@@ -215,7 +215,7 @@ func TestLinesKeepTheirOrderThroughAFailover(t *testing.T) {
 		}
 		numbers, repeated := p.stored()
 		check.Equal(t, "the stored lines", numbers.String(), "1-2500")
-		if repeated > 0 && !strings.Contains(out.String(), "may be stored twice") {
+		if repeated > 0 || strings.Contains(out.String(), "twice") {
 			t.Errorf("%d lines are stored twice, and the command says %q", repeated, out.String())
 		}
 	})

@@ -107,6 +107,8 @@ type CompletionFunc[T any] func(result *T, err error)
 func (f CompletionFunc[T]) Done(result *T, err error) { f(result, err) }
 
 var (
+	// ErrNotStored is the answer to a send with OnlyFind whose messages are not all stored.
+	ErrNotStored = code.New(code.NotLeaderForQueue, "the queue has moved, and the repeated send was not stored before")
 	// ErrWouldBlock means that the operation must be repeated with Call.MayBlock set.
 	ErrWouldBlock = errors.New("the request is passed to a worker that may wait, because the operation would block")
 	// ErrColdRead is the ErrWouldBlock of an operation that has to read messages from the disk.

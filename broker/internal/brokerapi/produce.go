@@ -60,6 +60,11 @@ type SendRequest struct {
 	// IsSaved is set for the copy of a saved message, which alone may have rocketmq.FlagSaved.
 	IsSaved bool
 
+	// Repeated means that an earlier attempt may have stored the messages, which are then not stored again.
+	Repeated bool
+	// OnlyFind keeps a Repeated send from storing anything. It fails with ErrNotStored if it would have to.
+	OnlyFind bool
+
 	// Deadline, if set, is when the sender may give the send up. A later append returns ErrNotMaster.
 	Deadline time.Time
 }
@@ -76,6 +81,8 @@ type SendResult struct {
 	RecallHandle string
 	// NamedBatch is set for a batch that a Java broker would store as one record, under UniqueKey.
 	NamedBatch bool
+	// Searched is set if the key index was searched for an earlier attempt.
+	Searched bool
 }
 
 // SendBackRequest identifies a message that a consumer failed to process.

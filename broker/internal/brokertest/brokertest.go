@@ -97,7 +97,7 @@ func New(t testing.TB, keys map[string]string, projections ...projection.Project
 		Root: "/store", CommitLogDir: "/store/commitlog", SegmentSize: SegmentSize, QueueFile: 2000,
 		StateFile:  filepath.Join(t.TempDir(), "state.db"), // It cannot be in memory.
 		Replicated: true, DelayLevels: check.Must(conf.DelayLevels(cfg.MessageDelayLevel)), Projections: projections,
-		HotBytes: hotBytes,
+		HotBytes: hotBytes, IndexSlots: 64, IndexItems: 1 << 14, // A test that needs the key index enables it.
 		Retention: store.Retention{
 			Keep: 72 * time.Hour, MaxUsed: 75, CleanForced: 85, WarningLevel: 90, Force: true, Batch: 10,
 		},

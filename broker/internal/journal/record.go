@@ -135,7 +135,7 @@ func EachDeletedTopic(v *message.View, f func(topic string)) error {
 // ClientError translates the error of a refused append into the one that clients expect.
 func (j *Journal) ClientError(err error) error {
 	switch {
-	case err == nil || errors.Is(err, brokerapi.ErrNotMaster):
+	case err == nil || errors.Is(err, brokerapi.ErrNotMaster) || errors.Is(err, commitlog.ErrOutdated):
 		return err
 	case errors.Is(err, commitlog.ErrTooLarge):
 		return code.New(code.MessageIllegal, "%v", err)

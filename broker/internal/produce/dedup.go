@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
@@ -9,19 +10,31 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// appendSend appends a producer's drafts, except those that the topic's window identifies as
-// duplicates. On success p may already have been released.
-func (p *pendingSend) appendSend(term *journal.Term, topic *body.TopicConfig, mayBlock bool) error {
+// appendSend appends a producer's drafts, except those that are stored already. On success p may
+// already have been released.
+func (p *pendingSend) appendSend(
+	term *journal.Term, req *brokerapi.SendRequest, topic *body.TopicConfig, mayBlock bool,
+) error {
+	deps := &p.service.deps
+	isRepeated := req.Repeated
+	if !isRepeated {
+		isRepeated, p.unless = deps.Dedup.IsLate(&p.drafts[0])
+	}
 	seconds := meta.DedupWindowSeconds(topic)
 	// A unique key rightly recurs after a rollback, and in a consumer's successive retries.
 	if seconds == 0 || p.drafts[0].Topic == rocketmq.HalfTopic || message.IsRetryTopic(topic.TopicName) {
-		return p.append(term, p)
+		if !isRepeated {
+			return p.append(term, p)
+		}
+		seconds = 0
 	}
 	if err := p.prepare(); err != nil {
 		return err
 	}
-	return p.service.deps.Dedup.Append(term, &dedup.Send{
-		Topic: topic.TopicName, QueueID: p.result.QueueID, WindowSeconds: seconds, Entries: p.entries,
+	p.result.Searched = req.Repeated && deps.Config().MessageIndexEnable
+	return deps.Dedup.Append(term, &dedup.Send{
+		Topic: topic.TopicName, QueueID: p.result.QueueID, AnyQueue: req.QueueID < 0, Entries: p.entries,
+		WindowSeconds: seconds, Repeated: isRepeated, OnlyFind: req.OnlyFind,
 		Done: func(originals []*dedup.Original, err error) { p.doneDeduplicated(topic.TopicName, originals, err) },
 	}, mayBlock)
 }

@@ -56,6 +56,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	timerState, window := timer.NewState(brokertest.SegmentSize), dedup.NewWindow()
 	b := brokertest.New(t, nil, timerState, projection.InMemory("dedup", window))
+	b.Store.Index.SetEnabled(true)
 	f := &fixture{Broker: b, t: t, call: brokerapi.Call{Peer: peer, MayBlock: true, Version: code.V3_4_9}}
 	f.sessions = session.New(session.Deps{
 		FirstOffsets: brokertest.NoFirstOffsets,
@@ -73,6 +74,7 @@ func newFixture(t *testing.T) *fixture {
 		Sessions: f.sessions, Stats: b.Stats, Durability: b, Timers: timers, Pipeline: store.NewPipeline(b.Store),
 		Dedup: dedup.New(dedup.Deps{
 			Clock: b.Clock, Log: b.Store.Log, Journal: b.Journal, Window: window,
+			Index: b.Store.Index, Queues: b.Store.Queues, Dispatched: b.Store.Dispatched,
 		}),
 		AdmitTransaction: func(limits.Owner) error { return f.admitErr },
 		Admits:           []func(*kind.Send) error{lmq.Admission{Config: b.Config, Meta: b.Meta}.Admit},

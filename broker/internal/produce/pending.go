@@ -3,6 +3,7 @@ package produce
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -34,6 +35,7 @@ type pendingSend struct {
 
 	owner     limits.Owner
 	deadline  time.Time
+	unless    *atomic.Bool     // as in commitlog.Entry
 	reply     bool             // the message answers a request
 	queued    bool             // the send counts in Service.queued
 	unapplied *limits.Holdings // in which the send counts, or nil
@@ -90,8 +92,9 @@ func (p *pendingSend) prepare() error {
 			return brokerapi.OversizedMessage(deps.Config())
 		}
 		if i > 0 { // A batch has one queue.
-			entry := commitlog.Entry{Draft: &p.drafts[i], Next: p.entries[0].Next, Deadline: p.deadline}
-			p.entries = append(p.entries, entry)
+			p.entries = append(p.entries, commitlog.Entry{
+				Draft: &p.drafts[i], Next: p.entries[0].Next, Deadline: p.deadline, Unless: p.unless,
+			})
 			continue
 		}
 		entry, err := deps.Journal.Entry(&p.drafts[i])
@@ -99,6 +102,7 @@ func (p *pendingSend) prepare() error {
 			return err
 		}
 		entry.Deadline = p.deadline
+		entry.Unless = p.unless
 		p.entries = append(p.entries, entry)
 	}
 	return nil
@@ -171,6 +175,7 @@ func (p *pendingSend) release() {
 	p.queued = false
 	p.unapplied = nil
 	p.deadline = time.Time{}
+	p.unless = nil
 	p.asked.Props = nil
 	p.deadOf = ""
 	p.deadFrom = ""

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -15,11 +16,22 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/commitlog"
 )
 
 // Send implements brokerapi.Producer.
 func (s *Service) Send(
 	call brokerapi.Call, req *brokerapi.SendRequest, done brokerapi.Completion[brokerapi.SendResult],
+) error {
+	for { // A pass fails in this way only if a repetition of some send has arrived during it.
+		if err := s.trySend(&call, req, done); !errors.Is(err, commitlog.ErrOutdated) {
+			return err
+		}
+	}
+}
+
+func (s *Service) trySend(
+	call *brokerapi.Call, req *brokerapi.SendRequest, done brokerapi.Completion[brokerapi.SendResult],
 ) error {
 	term, err := s.admit(call.Owner())
 	if err != nil {
@@ -30,7 +42,7 @@ func (s *Service) Send(
 			return err
 		}
 	}
-	topic, err := s.resolveTopic(&call, req)
+	topic, err := s.resolveTopic(call, req)
 	if err != nil {
 		return err
 	}
@@ -43,15 +55,15 @@ func (s *Service) Send(
 	}
 	p := s.newPending(call.Owner(), queueID)
 	if req.Batch {
-		err = s.draftBatch(p, &call, req, topic)
+		err = s.draftBatch(p, call, req, topic)
 	} else {
-		err = s.draftSingle(p, &call, req, topic)
+		err = s.draftSingle(p, call, req, topic)
 	}
 	if err == nil {
 		p.done = done
 		p.deadline = req.Deadline
 		s.countQueued(p)
-		err = p.appendSend(term, topic, call.MayBlock)
+		err = p.appendSend(term, req, topic, call.MayBlock)
 	}
 	if err != nil {
 		p.release()

@@ -16,7 +16,8 @@ import (
 // A replica refuses or repeats a request only when no master can begin an earlier copy of it. Each
 // copy states a deadline and the master's epoch, and a master rejects it once either is over. A copy
 // is therefore settled by its answer, by its deadline or by an election. What the master of an older
-// epoch has stored is either lost or precedes all records of the newer one.
+// epoch has stored is either lost or precedes all records of the newer one. A settled copy of a send may
+// have been stored, so the later ones are marked (remoting.Doubt).
 
 // minLifetime is the time within which the master must begin the first copy of a request. It is short,
 // because a detour waits for it. Later copies get the request's age on top.
@@ -135,7 +136,7 @@ func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Re
 func isSettled(err error) bool {
 	_, refused := errors.AsType[*code.Error](err)
 	answered := err == nil || refused || errors.Is(err, remoting.ErrPassedOn)
-	return answered || errors.Is(err, remoting.ErrTooLarge) || errors.Is(err, remoting.ErrTooManyCalls)
+	return answered || remoting.HasNotLeft(err)
 }
 
 // awaitSettled waits until no master can begin a copy that got no answer.

@@ -77,6 +77,7 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 		ReconsumeTimes: h.ReconsumeTimes, MaxReconsumeTimes: h.MaxReconsumeTimes,
 		Properties: unsafe.Slice(unsafe.StringData(h.Properties), len(h.Properties)),
 		Batch:      h.Batch.Or(false), Body: r.Body,
+		Repeated: r.IsRepeated() || shift.OnlyFinds(), OnlyFind: shift.OnlyFinds(),
 	}
 	if remaining, limited := r.Remaining(); limited {
 		req.Deadline = time.Now().Add(remaining)
@@ -180,6 +181,9 @@ func (s *sendResponder) AppendFields(w *header.Writer) {
 	}
 	s.shift.Sent(&h)
 	h.AppendFields(w)
+	if result.Searched {
+		w.Bool(rocketmq.RepeatedField, true)
+	}
 }
 
 func (s *sendResponder) replyLater(rc code.Response, remark string) {

@@ -131,6 +131,24 @@ func TestRepeatedSendThatIsRefusedMayBeStored(t *testing.T) {
 	}
 }
 
+func TestRepeatedSendIsMarked(t *testing.T) {
+	run(t, nil, func(c *tester) {
+		var marks []bool
+		noting := func(next fake.Handler) fake.Handler {
+			return func(r *fake.Request) {
+				marks = append(marks, r.Fields[rocketmq.RepeatedField] != "")
+				next(r)
+			}
+		}
+		hangUp := func(r *fake.Request) { r.Conn.Close() }
+		for range 2 { // Only the first send finds no connection to the master.
+			c.A.On(code.SendMessageV2, noting(hangUp), noting(fake.Answer(nil, "")))
+			c.expect(code.Success, code.SendMessageV2, onA, "m")
+		}
+		check.Equal(c, "the marks", fmt.Sprint(marks), "[false true false true]")
+	})
+}
+
 func TestRefusedRequests(t *testing.T) {
 	run(t, nil, func(c *tester) {
 		c.expect(code.RequestCodeNotSupported, code.UpdateAndCreateTopic, onA, "")

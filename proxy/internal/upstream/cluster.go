@@ -12,12 +12,13 @@
 //
 // Clients learn of a new master only when they poll their routes, and name servers learn of it
 // after the election. So the proxy polls the controllers itself, and repeats a request at the new
-// master. Three rules make that safe:
+// master. Four rules make that safe:
 //
 //   - A controller's answer replaces the known master only if it was requested after the previous
 //     answer arrived. For controllerTrust, no name server overrules it.
 //   - A send or a commit states its deadline and the master's epoch, so that a broker can refuse a
 //     copy that arrives after the proxy has given up or turned to another master.
+//   - A send that an earlier attempt may have stored is marked, so that the master stores it once.
 //   - A new connection of a client's link begins with that client's heartbeat, so a master knows
 //     the client before it gets its requests.
 package upstream

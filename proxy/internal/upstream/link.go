@@ -149,17 +149,22 @@ func (l *Link) Do(ctx context.Context, broker string, req Request) (*remoting.Re
 // that an earlier attempt may have stored fails with SERVICE_NOT_AVAILABLE in place of a refusal.
 func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.Reply, error) {
 	reply, err := l.repeat(ctx, broker, &req)
-	if !req.inDoubt || !rocketmq.IsSend(req.Code) {
+	if !req.doubt.MayBeStored() {
 		return reply, err
 	}
 	failure := err
 	if failure == nil {
 		failure = reply.Err()
 	}
-	if failure != nil {
-		if rc, remark := remoting.Verdict(failure); rocketmq.IsRefusal(rc, remark) || hasNotLeft(failure) {
-			return nil, code.New(code.ServiceNotAvailable, "%s", rocketmq.MarkInDoubt(remark))
-		}
+	if failure == nil {
+		return reply, nil
+	}
+	last, remark := remoting.Verdict(failure)
+	if hasNotLeft(failure) {
+		last = code.SystemBusy // It is a refusal of the proxy's own, whatever its code.
+	}
+	if rc, replaced := req.doubt.Verdict(last, remark); replaced != remark {
+		return nil, code.New(rc, "%s", replaced)
 	}
 	return reply, err
 }
@@ -207,7 +212,7 @@ func (l *Link) repeat(ctx context.Context, broker string, req *Request) (*remoti
 // hasNotLeft reports whether the proxy itself has stopped a request, whatever the state of the broker.
 func hasNotLeft(err error) bool {
 	_, refused := errors.AsType[refusedError](err)
-	return refused || errors.Is(err, remoting.ErrTooLarge) || errors.Is(err, remoting.ErrTooManyCalls)
+	return refused || remoting.HasNotLeft(err)
 }
 
 // Unavailable reports whether a reply asks for the request to be repeated.
@@ -263,6 +268,9 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 		if h, err = to.bound(ctx, h); err != nil {
 			return nil, err
 		}
+	}
+	if to.isCastor {
+		h = req.doubt.Mark(h)
 	}
 	reply, err := l.transmit(ctx, conn, req, h, body)
 	req.NoteAttempt(reply, err)

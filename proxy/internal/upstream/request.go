@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -40,18 +41,16 @@ type Request struct {
 	Header header.Appender
 	Body   []byte
 	Oneway bool
-	// inDoubt is set once an attempt has had an unknown outcome. See NoteAttempt.
-	inDoubt bool
+	// doubt has the outcomes of the attempts at a send. See NoteAttempt.
+	doubt remoting.Doubt
 	// Late, if set, receives a reply that arrives after the caller has stopped waiting.
 	Late func(*remoting.Reply)
 }
 
-// NoteAttempt records the result of an attempt, so that Link.Call knows whether a refusal is final.
+// NoteAttempt records the result of an attempt, so that Link.Call knows whether it repeats a send.
 func (req *Request) NoteAttempt(reply *remoting.Reply, err error) {
-	unanswered := err != nil && !hasNotLeft(err)
-	leftOpen := err == nil && Unavailable(reply)
-	if unanswered || leftOpen {
-		req.inDoubt = true
+	if rocketmq.IsSend(req.Code) && !hasNotLeft(err) {
+		req.doubt.Note(reply, err)
 	}
 }
 

@@ -40,9 +40,6 @@ func (s *sim) excuse(b workload.Breach) workload.Exemption {
 			return workload.Expired
 		}
 	}
-	if send, ok := b.RepeatedSend(); ok && electedDuring(send, s.brokers) {
-		return workload.Forwarded
-	}
 	return ""
 }
 
@@ -98,14 +95,6 @@ func (s *sim) poppedAgainByLocked(member workload.Consumer, offered time.Time) t
 	return offered.Add(needed)
 }
 
-// electedDuring reports whether the replica that got a send has become master before it answered. It may
-// then have both forwarded the message and stored it.
-func electedDuring(send workload.Send, replicas []*server) bool {
-	return slices.ContainsFunc(replicas, func(b *server) bool {
-		return b.addr == send.StoreHost && slices.ContainsFunc(b.terms, send.Overlaps)
-	})
-}
-
 // deletedBy reports whether some replica had deleted the segment of a record at that time.
 func (o *oracle) deletedBy(position int64, t time.Time) bool {
 	deleted, ok := o.deleted[position-position%segmentSize]
@@ -132,16 +121,4 @@ func (s *sim) currentLocked(r workload.Request) bool {
 // request. Any replica may have forwarded the request to that broker.
 func (s *sim) keptAsideLocked(r workload.Request) bool {
 	return slices.ContainsFunc(s.brokers, func(b *server) bool { return slices.ContainsFunc(b.asides, r.Overlaps) })
-}
-
-// excuseNeighbour is excuse for the second broker group.
-func (s *sim) excuseNeighbour(b workload.Breach) workload.Exemption {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case len(s.neighbours) == 1:
-	case b.Promise == workload.Once && !b.Message.Flow.Repeat && electedDuring(b.Message.Sends[0], s.neighbours):
-		return workload.Forwarded
-	}
-	return ""
 }

@@ -32,7 +32,6 @@ func (s *sim) startNeighbour(ctx context.Context) bool {
 		Client: s.client.admin, BrokerName: neighbourName, Seed: s.seed, RetryPause: 200 * time.Millisecond,
 		Flows:  workload.Flows(mainFlow, "deduplicated", "timer"),
 		Target: func() string { return s.neighbours[int(turn.Add(1))%len(s.neighbours)].addr },
-		Excuse: s.excuseNeighbour,
 	})
 	ok := s.await(recoveryTime, func() bool { return s.neighbour.Create(s.neighbours[0].addr) == nil })
 	if ok {

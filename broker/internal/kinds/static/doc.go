@@ -33,7 +33,8 @@
 // still owns the queue, and nothing has reached the new group.
 //
 // In each term, the owner of a moved queue asks the groups of its older items for their keys of
-// deduplication, and keeps them in memory. Sends to that queue wait for the answers.
+// deduplication, and keeps them in memory. Sends to that queue wait for the answers. It also asks the
+// previous owner about each send that Castor has repeated (repeated.go).
 //
 // # Consumers
 //

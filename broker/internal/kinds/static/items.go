@@ -66,6 +66,7 @@ func physical(item Item, offset int64) int64 {
 type Shift struct {
 	active     bool
 	keepOffset bool // The offset is not one of the item's queue.
+	onlyFinds  bool // The item has ended, and a send only looks for its earlier attempt.
 	first      bool // No item precedes this one.
 	queueID    int32
 	item       Item

@@ -27,6 +27,9 @@ const HopField = "castorStaticHop"
 const (
 	hopOwner = "owner" // The receiver is taken for the owner of the queue.
 	hopLocal = "local" // The receiver locks or unlocks in its own table, whoever owns the queue.
+	// The receiver has had the queue before its owner, and only looks for an earlier attempt at a send.
+	hopFormer = "former"
+	hopAsked  = "asked" // The receiver is the owner, and has asked the former one already.
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math/rand/v2"
+	"hash/crc32"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/cluster"
@@ -52,9 +52,12 @@ func (s *Service) Send(o Origin, h *header.SendMessageRequest, data []byte) (Shi
 		return Shift{}, nil
 	}
 	if id < 0 {
-		id = rand.Int32N(max(v.TotalQueues, 1))
+		id = chooseQueue(h, data, v.TotalQueues)
 	}
-	if s.lacksWindow(v, id) {
+	if o.Hop == hopFormer {
+		return s.findInFormerItem(v, id, h)
+	}
+	if s.lacksWindow(v, id) || s.mustAskFormer(&o, v, id) {
 		s.sending.RUnlock()
 		return Shift{}, s.sendTask(o, o.turn(v.Topic, id, false), v.Topic, id, *h, bytes.Clone(data))
 	}
@@ -82,6 +85,12 @@ func (s *Service) Send(o Origin, h *header.SendMessageRequest, data []byte) (Shi
 	return Shift{}, s.sendTask(o, t, v.Topic, id, *h, bytes.Clone(data))
 }
 
+// chooseQueue spreads the sends that name no queue. All attempts at one send get the same, on any broker.
+func chooseQueue(h *header.SendMessageRequest, data []byte, queues int32) int32 {
+	sum := crc32.Update(crc32.ChecksumIEEE([]byte(h.Properties)), crc32.IEEETable, data) + uint32(h.BornTimestamp)
+	return int32(sum % uint32(max(queues, 1)))
+}
+
 // EndSend ends a send that Send has admitted.
 func (s *Service) EndSend() { s.sending.RUnlock() }
 
@@ -98,7 +107,8 @@ func (s *Service) sendTask(o Origin, t turn, topic string, id int32, h header.Se
 // sentBy is a header that names the producer's user, to whom replies and quotas are bound.
 type sentBy struct {
 	header.Appender
-	user string
+	user       string
+	isRepeated bool
 }
 
 // AppendFields implements header.Appender.
@@ -107,6 +117,9 @@ func (h sentBy) AppendFields(w *header.Writer) {
 	if h.user != "" {
 		w.String(rocketmq.UserField, h.user)
 	}
+	if h.isRepeated {
+		w.Bool(rocketmq.RepeatedField, true)
+	}
 }
 
 // deliver sends a message to the one group that may store it now.
@@ -114,20 +127,17 @@ func (s *Service) deliver(
 	ctx context.Context, o *Origin, h *header.SendMessageRequest, data []byte,
 ) (answer *Answer, err error) {
 	h.DefaultTopic = h.Topic // A group that lacks the topic must not create it from a template.
-	req := cluster.Request{Code: code.SendMessage, Header: sentBy{h, o.User}, Body: data}
 	id := h.QueueID
 	passed := o.Hop != ""
-	mayBeStored := false
-	defer func() {
-		if mayBeStored {
-			answer, err = withoutRefusal(answer, err)
-		}
-	}()
+	var doubt remoting.Doubt // Whoever has marked the send has one of its own.
+	defer func() { answer, err = verdict(doubt, answer, err) }()
 	for a := attempt(0); ; a++ {
 		v := s.view(h.Topic)
 		if v == nil || id >= v.TotalQueues {
 			return nil, s.errNotOwner(h.Topic, id)
 		}
+		isRepeated := o.Repeated || doubt.MayBeStored()
+		req := cluster.Request{Code: code.SendMessage, Header: sentBy{h, o.User, isRepeated}, Body: data}
 		switch s.destination(v, id) {
 		case unknown:
 			err = code.New(code.SystemBusy, "queue %d of %s is moving, and that is not confirmed yet", id, h.Topic)
@@ -138,10 +148,15 @@ func (s *Service) deliver(
 			answer, err = s.tryOwner(ctx, a, v, id, req)
 		case here:
 			s.inheritWindow(v, id)
-			answer, err = s.tryGroup(ctx, a, v, s.self, req)
+			if isRepeated {
+				if found := s.askFormer(ctx, v, id, req); found != nil {
+					return found, nil
+				}
+			}
+			answer, err = s.tryGroup(ctx, a, v, s.self, hopAsked, req)
 		case predecessor:
 			items := Items(v.HostedQueues[id])
-			answer, err = s.tryGroup(ctx, a, v, items[len(items)-2].BrokerName, req)
+			answer, err = s.tryGroup(ctx, a, v, items[len(items)-2].BrokerName, hopOwner, req)
 			if !hasCode(err, code.NotLeaderForQueue) {
 				break
 			}
@@ -154,20 +169,21 @@ func (s *Service) deliver(
 			case passed:
 				return nil, s.errNotOwner(h.Topic, id)
 			default:
-				answer, err = s.tryGroup(ctx, a, v, rival, req)
+				answer, err = s.tryGroup(ctx, a, v, rival, hopOwner, req)
 			}
 		}
 		if err == nil || !a.repeats(ctx, err) {
 			return answer, err
 		}
-		_, unserved := errors.AsType[*unservedError](err)
-		mayBeStored = mayBeStored || unserved
+		if unserved, ok := errors.AsType[*unservedError](err); ok {
+			doubt.Note(nil, unserved.cause)
+		}
 	}
 }
 
-// withoutRefusal returns the outcome of a send that an earlier attempt may have stored. A refusal
-// becomes SYSTEM_ERROR, as an unservedError does.
-func withoutRefusal(answer *Answer, err error) (*Answer, error) {
+// verdict applies a doubt to the outcome of the last attempt. A refusal becomes SYSTEM_ERROR, as an
+// unservedError does.
+func verdict(doubt remoting.Doubt, answer *Answer, err error) (*Answer, error) {
 	var rc code.Response
 	var remark string
 	if err != nil {
@@ -176,8 +192,8 @@ func withoutRefusal(answer *Answer, err error) (*Answer, error) {
 		rc = answer.Code
 		remark = answer.Remark
 	}
-	if rocketmq.IsRefusal(rc, remark) {
-		return nil, code.New(code.SystemError, "%s", rocketmq.MarkInDoubt(remark))
+	if _, replaced := doubt.Verdict(rc, remark); replaced != remark {
+		return nil, code.New(code.SystemError, "%s", replaced)
 	}
 	return answer, err
 }
@@ -199,11 +215,11 @@ func (s *Service) rival(ctx context.Context, v *view, id int32) (string, error) 
 	return last(given).BrokerName, nil
 }
 
-// tryGroup sends a logical request once to a group that must own the queue.
+// tryGroup sends a logical request once to a group, with a value of HopField.
 func (s *Service) tryGroup(
-	ctx context.Context, a attempt, v *view, group string, req cluster.Request,
+	ctx context.Context, a attempt, v *view, group, hop string, req cluster.Request,
 ) (*Answer, error) {
-	req.Header = rocketmq.WithFields(req.Header, HopField, hopOwner)
+	req.Header = rocketmq.WithFields(req.Header, HopField, hop)
 	reply, err := s.try(ctx, a, v.Topic, group, req)
 	switch {
 	case err != nil:

@@ -183,6 +183,8 @@ type Origin struct {
 	Code code.Request
 	// Hop is the value of HopField.
 	Hop string
+	// Repeated is set for a send that an earlier attempt may have stored.
+	Repeated bool
 }
 
 // Answer is the reply to a request.

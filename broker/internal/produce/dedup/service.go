@@ -3,15 +3,19 @@ package dedup
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/index"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // Deps lists the dependencies of a Service.
@@ -20,12 +24,18 @@ type Deps struct {
 	Log     *commitlog.Log
 	Journal *journal.Journal
 	Window  *Window // a projection of Log
+	// Index and Queues cover Log up to Dispatched.
+	Index      *index.Index
+	Queues     *queue.Set
+	Dispatched func() int64
 }
 
-// Service appends the messages that are not in the window. It is safe for concurrent use.
+// Service appends the messages that are not stored yet. It is safe for concurrent use.
 type Service struct {
 	deps       Deps
-	appending  sync.Mutex // held from the lookup of a key until the window knows of its append
+	repeats    *repeats
+	searching  longlock.Mutex // held from the search for a repeated send until its append
+	appending  sync.Mutex     // held from the lookup of a key until the window knows of its append
 	duplicates atomic.Int64
 	inherited  map[key]inherited // guarded by appending
 }
@@ -34,7 +44,7 @@ type Service struct {
 func New(deps Deps) *Service {
 	deps.Window.start(deps.Clock)
 	deps.Window.now(deps.Log.LastStoreTime()) // A window from a checkpoint has seen no time yet.
-	return &Service{deps: deps, inherited: map[key]inherited{}}
+	return &Service{deps: deps, repeats: newRepeats(deps.Clock), inherited: map[key]inherited{}}
 }
 
 // BeginTerm implements journal.Beginner.
@@ -60,17 +70,28 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 // Send is a message or a batch. Each message is looked up separately, because a crash can keep a
 // prefix of a batch.
 type Send struct {
-	Topic         string
-	QueueID       int32
+	Topic   string
+	QueueID int32
+	// AnyQueue means that the broker has chosen QueueID, and so may have chosen another for an earlier attempt.
+	AnyQueue bool
+	// WindowSeconds is 0 if the window does not apply.
 	WindowSeconds int64
+	// Repeated and OnlyFind are as in brokerapi.SendRequest.
+	Repeated, OnlyFind bool
 	// Entries are filled in before Done runs. A duplicate gets the position of its original.
 	Entries []commitlog.Entry
 	// Done runs as a store.Waiter. originals has one element for each entry: the earlier send, or
 	// nil if the entry was appended.
 	Done func(originals []*Original, err error)
 
-	keys      []key // zero for a message whose client set no unique key
+	keys      []key // zero for a message that the window does not take
 	originals []*Original
+}
+
+// IsLate reports whether a send without a mark may have been overtaken by its own repetition, and so must be
+// treated as one. Otherwise its entries must have unless as their commitlog.Entry.Unless. It does not allocate.
+func (s *Service) IsLate(first *message.Draft) (isLate bool, unless *atomic.Bool) {
+	return s.repeats.check(first)
 }
 
 // Append appends the new messages of a send. Unless it returns an error, Done runs once both they
@@ -78,8 +99,22 @@ type Send struct {
 func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
 	send.keys = make([]key, len(send.Entries))
 	send.originals = make([]*Original, len(send.Entries))
+	if send.Repeated {
+		if !mayBlock {
+			return brokerapi.ErrColdRead
+		}
+		s.searching.Lock()
+		defer s.searching.Unlock()
+		s.repeats.add(send.Entries[0].Draft)
+		if err := s.findOriginals(send); err != nil {
+			return s.deps.Journal.ClientError(err)
+		}
+		if send.OnlyFind && slices.Contains(send.originals, nil) {
+			return brokerapi.ErrNotStored
+		}
+	}
 	for i, e := range send.Entries {
-		if unique := message.Props(e.Draft.Properties).Lookup(message.PropUniqueKey); unique != nil {
+		if unique := uniqueKeyOf(e.Draft); unique != nil && send.WindowSeconds > 0 {
 			send.keys[i] = keyOf([]byte(send.Topic), unique)
 			rocketmq.MarkDedup.Set(e.Draft, send.WindowSeconds)
 		}

@@ -1,10 +1,18 @@
-// Package dedup stores a retried send once, on topics with the attribute dedup.window.seconds.
+// Package dedup stores a send once although it arrives several times. It has two ways of recognizing one.
 //
-// The record of such a send carries a mark, from which every replica derives the same Window. The
-// master adds the sends that it has appended and that are not confirmed yet. A duplicate is never
-// acknowledged before the original is confirmed. docs/internals/format/transactions.md has the formats.
+// A client's own retry is recognized only on topics with the attribute dedup.window.seconds, by its unique
+// key. The record of such a send carries a mark, from which every replica derives the same Window. The
+// master adds the sends that it has appended and that are not confirmed yet.
+// docs/internals/format/transactions.md has the formats.
 //
-// Lock order: Service.appending, the store's locks, Window.mu.
+// A repetition by Castor itself is recognized on every topic, because the request says that it is one
+// (remoting.Doubt). The master searches its log for the same key, born time, queue and content (search.go).
+// It also remembers the repetition, in case the first attempt is still on its way (repeats.go). Nothing is
+// stored for this, so other sends pay only for one comparison.
+//
+// A duplicate is never acknowledged before the original is confirmed.
+//
+// Lock order: Service.searching, repeats.mu, Service.appending, the store's locks, Window.mu.
 package dedup
 
 import (
