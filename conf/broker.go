@@ -222,6 +222,9 @@ type Registration struct {
 	RegisterBrokerTimeoutMills int32 `conf:"registerBrokerTimeoutMills" default:"24000" min:"100" unit:"ms" apply:"hot" scope:"process"`
 	// Compress the topic table of a registration.
 	CompressedRegister bool `conf:"compressedRegister" default:"false" apply:"hot" scope:"process"`
+	// Never register a part of the topics with Apache's name server. Set it if that has
+	// deleteTopicWithBrokerRegistration, with which it would drop the routes of the others.
+	EnableSingleTopicRegister bool `conf:"enableSingleTopicRegister" default:"false" apply:"hot" scope:"process"`
 	// Time between two heartbeats to the name servers.
 	BrokerHeartbeatInterval int32 `conf:"brokerHeartbeatInterval" default:"1000" min:"100" unit:"ms" apply:"restart" scope:"process"`
 	// Name servers drop the broker after this time without a heartbeat.

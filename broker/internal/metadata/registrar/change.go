@@ -48,6 +48,9 @@ func (s *nameServer) registerChange(names []string) (done bool) {
 	if len(deleted) > 0 && !canDelete {
 		return false
 	}
+	if req.follows == "" && s.r.opts.Config().EnableSingleTopicRegister {
+		return false // The name server may take these topics for the whole table.
+	}
 	reply, err := s.sendLocked(req)
 	if err != nil {
 		if s.r.ctx.Err() == nil {

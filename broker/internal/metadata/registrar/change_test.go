@@ -75,3 +75,14 @@ func TestAnOlderNameServerGetsTheWholeTableForADeletion(t *testing.T) {
 	s.registerTopics([]string{"Deleted"})
 	n.look(func() { check.Equal(t, "topics and requests", [2]int{len(n.topics), n.registrations}, [2]int{3, 1}) })
 }
+
+func TestANameServerThatDropsUnnamedTopicsKeepsAllRoutes(t *testing.T) {
+	const topics = 301 // They would take several pages.
+	s, n := registerWithOlderNameServer(t, topics)
+	n.look(func() { n.dropsUnnamed = true })
+	s.r.opts.Config().EnableSingleTopicRegister = true
+	s.registerTopics([]string{"T1"})
+	n.look(func() { check.Equal(t, "topics after a change", len(n.topics), topics) })
+	s.registerAll()
+	n.look(func() { check.Equal(t, "topics after a registration of all", len(n.topics), topics) })
+}

@@ -68,7 +68,7 @@ func (q *request) split(topics int) []page {
 // sendLocked registers a table of any size, and returns the last response.
 func (s *nameServer) sendLocked(req *request) (reply *remoting.Reply, err error) {
 	req.renewal = s.brokerAddr != ""
-	pages := req.split(cmp.Or(s.r.opts.PageTopics, paging.MaxRows))
+	pages := req.split(s.pageTopicsLocked(req))
 	for i, p := range pages {
 		if reply, err = s.call(code.RegisterBroker, p.request, p.data); err != nil {
 			return nil, err
@@ -81,6 +81,14 @@ func (s *nameServer) sendLocked(req *request) (reply *remoting.Reply, err error)
 	}
 	s.sentVersion = req.version
 	return reply, nil
+}
+
+// pageTopicsLocked returns the most topics that one page of a request may have.
+func (s *nameServer) pageTopicsLocked(req *request) int {
+	if s.r.opts.Config().EnableSingleTopicRegister && !s.extended {
+		return len(req.topics) // The name server may take each page for the whole table.
+	}
+	return cmp.Or(s.r.opts.PageTopics, paging.MaxRows)
 }
 
 // replaceTable removes the deleted topics from a name server of Apache RocketMQ, which takes each

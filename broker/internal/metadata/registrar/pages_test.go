@@ -28,6 +28,7 @@ type olderNameServer struct {
 	topics        map[string]body.TopicConfig
 	version       body.DataVersion
 	registrations int
+	dropsUnnamed  bool // As with deleteTopicWithBrokerRegistration.
 }
 
 func (n *olderNameServer) serve(r *remoting.Request) error {
@@ -43,7 +44,7 @@ func (n *olderNameServer) serve(r *remoting.Request) error {
 		return r.OK(&header.QueryDataVersionResponse{Changed: err != nil || version != n.version}, known)
 	}
 	table := check.Must(body.DecodeRegisterBrokerBody(slices.Clone(r.Body))).TopicConfigSerializeWrapper
-	if _, full := r.Ext(routeext.FullTable); full {
+	if _, full := r.Ext(routeext.FullTable); full || n.dropsUnnamed {
 		maps.DeleteFunc(n.topics, func(name string, _ body.TopicConfig) bool {
 			return table.TopicConfigTable[name].TopicName == ""
 		})
