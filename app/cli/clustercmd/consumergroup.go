@@ -155,7 +155,7 @@ func asAge(ms int64) string { return lag.Duration(time.Duration(ms) * time.Milli
 func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, err := t.routeRoster(ctx, "")
+		r, err := orReplicas(t.routeRoster(ctx, ""))
 		if err != nil {
 			return err
 		}
@@ -227,14 +227,14 @@ func (t *tool) existingGroup(ctx context.Context, topic string) (*adminclient.Ro
 	if err != nil {
 		return r, nil, err
 	}
-	tables, err := t.groupsOn(ctx, r)
+	tables, err := t.groupsOn(ctx, r, t.askMasters)
 	return r, tables, err
 }
 
 // groupsOn returns the consumer groups of a roster, which include the command line's. They are the neighbors'
 // if only those have it. It notes the broker groups that are left out.
-func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster) (groupTables, error) {
-	tables, err := t.searchGroups(ctx, r)
+func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster, ask askFunc) (groupTables, error) {
+	tables, err := t.searchGroups(ctx, r, ask)
 	if _, found := tables.first(t.operand); !found && err == nil {
 		return nil, t.groupNotFound(ctx, tables)
 	}
@@ -242,10 +242,10 @@ func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster) (groupTables
 }
 
 // searchGroups is groupsOn for a consumer group that need not exist.
-func (t *tool) searchGroups(ctx context.Context, r *adminclient.Roster) (groupTables, error) {
+func (t *tool) searchGroups(ctx context.Context, r *adminclient.Roster, ask askFunc) (groupTables, error) {
 	own := groupTables{}
 	others := groupTables{}
-	err := t.askMasters(r, func(b adminclient.Broker) error {
+	err := ask(r, func(b adminclient.Broker) error {
 		if t.client.IsNeighbor(b) {
 			return others.read(ctx, t.client, b)
 		}
@@ -262,32 +262,22 @@ func (t *tool) searchGroups(ctx context.Context, r *adminclient.Roster) (groupTa
 func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, tables, err := t.existingGroup(ctx, "")
-		if r != nil && len(r.Masters()) == 0 {
-			tables = t.groupsOfReplicas(ctx, r)
-		}
-		config, found := tables.first(t.operand)
-		if !found {
+		r, err := orReplicas(t.routeRoster(ctx, ""))
+		if err != nil {
 			return err
 		}
+		tables, err := t.groupsOn(ctx, r, t.askGroups)
+		if err != nil {
+			return err
+		}
+		config, _ := tables.first(t.operand)
 		info := t.readGroup(ctx, r)
 		info.Settings = &groupSettings{
 			config.ConsumeEnable, config.ConsumeMessageOrderly, config.RetryMaxTimes, config.Attributes,
 		}
 		info.Notes.add(t.presentGroup(ctx, r, tables).OverridesOfGroup(t.operand))
-		return cmp.Or(err, t.printResult(*asJSON, info, info.text))
+		return t.printResult(*asJSON, info, info.text)
 	}
-}
-
-// groupsOfReplicas returns the consumer groups of the replicas that stand for broker groups without a master.
-func (t *tool) groupsOfReplicas(ctx context.Context, r *adminclient.Roster) groupTables {
-	tables := groupTables{}
-	for _, b := range r.Missing {
-		if b.Addr != "" {
-			t.noteGap(tables.read(ctx, t.client, b))
-		}
-	}
-	return tables
 }
 
 // readGroup returns the figures, the members and the queues of the command line's consumer group.

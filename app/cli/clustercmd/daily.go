@@ -55,9 +55,22 @@ func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
 		return r, nil
 	}
 	if len(r.Missing) > 0 {
-		return r, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless) // A reader may ask the replicas.
+		return r, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless) // See orReplicas.
 	}
 	return nil, r.RequireAll(adminclient.PerGroup) // It names the clusters that exist.
+}
+
+// orReplicas takes the results of roster for a command that only reads. It needs no master while a replica runs.
+func orReplicas(r *adminclient.Roster, err error) (*adminclient.Roster, error) {
+	if r != nil && len(r.Masters()) == 0 && len(runningGroups(r)) > 0 {
+		return r, nil
+	}
+	return r, err
+}
+
+// runningGroups returns the masters, and a replica of each broker group that has no master.
+func runningGroups(r *adminclient.Roster) []adminclient.Broker {
+	return slices.DeleteFunc(r.Groups(), func(b adminclient.Broker) bool { return b.Addr == "" })
 }
 
 // routeRoster is roster for a command about messages. Unless -cluster is given, it adds the neighbors in the
@@ -97,14 +110,34 @@ func (t *tool) rosterForChange(ctx context.Context, scope adminclient.Scope) (*a
 	return r, r.RequireAll(scope)
 }
 
+// askFunc is askMasters or askGroups.
+type askFunc func(r *adminclient.Roster, ask func(adminclient.Broker) error) error
+
 // askMasters calls ask for each master, and notes the broker groups that are left out. It fails if
 // all are.
 func (t *tool) askMasters(r *adminclient.Roster, ask func(adminclient.Broker) error) error {
-	outcome := r.Send(ask)
-	if len(outcome.Reached) == 0 {
-		return cmp.Or(outcome.Err, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless))
+	return t.askBrokers(r, r.Masters(), ask)
+}
+
+// askGroups is askMasters for a command that only reads. A replica answers for a broker group without a master.
+// That is a gap all the same, because the replica may be behind.
+func (t *tool) askGroups(r *adminclient.Roster, ask func(adminclient.Broker) error) error {
+	return t.askBrokers(r, runningGroups(r), ask)
+}
+
+func (t *tool) askBrokers(
+	r *adminclient.Roster, brokers []adminclient.Broker, ask func(adminclient.Broker) error,
+) error {
+	hasAnswer := false
+	err := adminclient.ForEach(brokers, func(b adminclient.Broker) error {
+		err := ask(b)
+		hasAnswer = hasAnswer || err == nil
+		return err
+	})
+	if !hasAnswer {
+		return cmp.Or(err, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless))
 	}
-	t.noteGap(outcome.Err)
+	t.noteGap(err)
 	for _, b := range r.Missing {
 		t.noteGap(b.Masterless())
 	}

@@ -158,7 +158,7 @@ func (t *tool) dropUnmarked(l *letters) {
 func (t *tool) groupOfLetters(
 	ctx context.Context, r *adminclient.Roster, forResend bool,
 ) (*body.SubscriptionGroupConfig, error) {
-	tables, err := t.searchGroups(ctx, r)
+	tables, err := t.searchGroups(ctx, r, t.askMasters)
 	if group, found := tables.first(t.operand); found || err != nil {
 		return &group, err
 	}

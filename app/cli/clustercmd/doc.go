@@ -5,9 +5,10 @@
 // # Exit codes
 //
 // Scripts rely on the exit codes of topic, consumer, user, config and host list (daily.go). A
-// command that reads prints what it has learned. It exits with 3 if a server has not answered, and
-// only warns of what the user may not see. A command that changes something exits with 0 only if it
-// has changed something, and every broker group has the change or is sure to get it.
+// command that reads prints what it has learned. It exits with 3 if a server has not answered, or a
+// replica has answered for a master, and only warns of what the user may not see. A command that
+// changes something exits with 0 only if it has changed something, and every broker group has the
+// change or is sure to get it.
 //
 // # Produce and consume
 //

@@ -62,7 +62,7 @@ func (t *tool) readMisses(
 	ctx context.Context, topic string,
 ) (r *adminclient.Roster, _ []adminclient.BrokerMiss, err error) {
 	if r, err = t.roster(ctx); err == nil && t.operand != "" {
-		_, err = t.groupsOn(ctx, r)
+		_, err = t.groupsOn(ctx, r, t.askMasters)
 	}
 	if err != nil {
 		return nil, nil, err

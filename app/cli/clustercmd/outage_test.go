@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/static"
@@ -197,6 +198,29 @@ func TestCommandsNameAGroupWithoutAMaster(t *testing.T) {
 		s.fails("produce Both -json", `{"body":"x","orderingKey":"k"}`+"\n", "cannot be chosen: b has no master")
 		s.fails("produce Both -ordering-key k -without b", "x\n", "cannot be chosen: b has no master")
 		s.ok("produce Both", "without a key\n")
+	})
+}
+
+func TestReplicasAnswerWhileNoGroupHasAMaster(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		d := &daily{shell: start(t, testcluster.Options{FixedPorts: true})}
+		master := d.AddBroker(testcluster.Keys{"brokerName": "a", "brokerRole": "SYNC_MASTER"})
+		d.AddBroker(testcluster.Keys{"brokerName": "a", "brokerId": "1", "brokerRole": "SLAVE"})
+		d.adminShows("clusterList", `(?m)^DefaultCluster +a +1 `)
+		time.Sleep(time.Minute) // The slave connects.
+		d.expect("topic create T -queues 1", 0)
+		d.ok("produce T", "1\n2\n3\n")
+		d.ok("consume T -g billing -count 1", "")
+		time.Sleep(time.Minute) // The slave gets the offset.
+		d.Crash(master)
+		d.await("topic list", "a has no master")
+
+		d.expect("topic list", 3, "^T NORMAL >=1 >=3 ")
+		d.expect("topic show T", 3, "^Messages: >=3$", "^billing ", "a has no master")
+		d.expect("topic show Other", 3, "may exist")
+		d.expect("consumer list", 3, "^billing .* T$", "a has no master")
+		d.expect("consumer show billing", 3, "^Enabled: yes$", "a has no master")
+		d.expect("topic delete T -yes", 1, "a has no master")
 	})
 }
 

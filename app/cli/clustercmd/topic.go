@@ -69,7 +69,7 @@ type topicInfo struct {
 	RetentionHours *int64            `json:"retentionHours"`
 	Attributes     map[string]string `json:"attributes"`
 	Parts          []topicPart       `json:"brokerGroups"`
-	// Incomplete means that a broker group which may have the topic has not answered.
+	// Incomplete means that a broker group which may have the topic has no master, or has not answered.
 	Incomplete bool          `json:"incomplete"`
 	Readers    []topicReader `json:"consumerGroups,omitzero"` // Only for show.
 	Move       *topicMove    `json:"move,omitempty"`          // Only for show.
@@ -101,7 +101,7 @@ func (t *tool) readTopics(ctx context.Context, r *adminclient.Roster, name strin
 	byName := map[string][]topicinfo.Part{}
 	answers := 0
 	var noUsage error
-	err := t.askMasters(r, func(b adminclient.Broker) error {
+	err := t.askGroups(r, func(b adminclient.Broker) error {
 		a, err := topicinfo.Read(ctx, t.client, b, topicinfo.Query{Topic: name, Settings: true})
 		if err != nil {
 			return err
@@ -121,7 +121,7 @@ func (t *tool) readTopics(ctx context.Context, r *adminclient.Roster, name strin
 	topics := map[string]topicInfo{}
 	for name, parts := range byName {
 		info := describeTopic(name, parts)
-		info.Incomplete = answers < len(r.Groups())
+		info.Incomplete = len(r.Missing) > 0 || answers < len(r.Masters())
 		if info.told == nil {
 			t.noteUnknown("the sizes", noUsage)
 		}
@@ -185,7 +185,7 @@ func (info *topicInfo) retentionText() string {
 func defineTopicList(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, err := t.roster(ctx)
+		r, err := orReplicas(t.roster(ctx))
 		if err != nil {
 			return err
 		}
@@ -244,7 +244,7 @@ func (t *tool) topicNotFound(ctx context.Context) error {
 
 // readReaders adds the consumer groups of a topic, unless they are unknown.
 func (t *tool) readReaders(ctx context.Context, r *adminclient.Roster, info *topicInfo) {
-	brokers := slices.DeleteFunc(r.Masters(), func(b adminclient.Broker) bool {
+	brokers := slices.DeleteFunc(runningGroups(r), func(b adminclient.Broker) bool {
 		return !slices.ContainsFunc(info.Parts, func(p topicPart) bool { return p.Broker == b.Name })
 	})
 	names, err := t.client.TopicGroups(ctx, brokers, info.Name)

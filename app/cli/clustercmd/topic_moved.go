@@ -41,11 +41,11 @@ type leftovers struct {
 func (t *tool) topicRoster(ctx context.Context) (*adminclient.Roster, error) {
 	brokers, _ := t.client.TopicBrokers(ctx, t.operand) // Without a route, the usual cluster is asked.
 	if clusters := adminclient.Clusters(brokers); len(clusters) > 0 && !t.namesCluster {
-		if r, err := t.client.Roster(ctx, clusters...); err != nil || len(r.Masters()) > 0 {
+		if r, err := t.client.Roster(ctx, clusters...); err != nil || len(runningGroups(r)) > 0 {
 			return r, err
 		}
 	}
-	return t.roster(ctx)
+	return orReplicas(t.roster(ctx))
 }
 
 // readMove returns nil for a topic that has never been moved.
@@ -56,11 +56,10 @@ func (t *tool) readMove(ctx context.Context, r *adminclient.Roster, info *topicI
 		return nil
 	}
 	move := &topicMove{To: last.To, Finished: !last.Unfinished(), At: time.UnixMilli(last.AtMs), Left: []leftovers{}}
-	masters := r.Masters()
 	for _, part := range info.Parts {
 		if move.Finished && part.read.Config != nil && !slices.Contains(last.To, part.Broker) {
 			left := leftovers{Broker: part.Broker, part: part, Unread: map[string]int64{}, Retries: map[string]int64{}}
-			err := t.readLeftovers(ctx, masters[adminclient.IndexOf(masters, part.Broker)], &left, move.At)
+			err := t.readLeftovers(ctx, part.read.Broker, &left, move.At)
 			if err != nil {
 				t.noteUnknown("what is left on "+part.Broker, err)
 				left = leftovers{
@@ -71,7 +70,7 @@ func (t *tool) readMove(ctx context.Context, r *adminclient.Roster, info *topicI
 		}
 	}
 	for _, name := range last.Back {
-		if adminclient.IndexOf(masters, name) < 0 && !t.namesCluster {
+		if adminclient.IndexOf(runningGroups(r), name) < 0 && !t.namesCluster {
 			move.Left = append(move.Left, leftovers{
 				Broker: name, Unknown: []string{"it is down, or no longer has the topic"},
 			})
