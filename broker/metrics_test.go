@@ -116,6 +116,16 @@ func rpcSeries(request, response, result string) string {
 	return fmt.Sprintf(`is_long_polling="false",protocol_type="remoting",request_code=%q,response_code=%q,result=%q`, request, response, result)
 }
 
+func TestDeadLettersOfADeletedGroupAreNotOpen(t *testing.T) {
+	t.Parallel()
+	b := promBroker(t, nil)
+	b.client.beat(consumerBeat("c", "G", "T"))
+	popBroker{testBroker: b}.addLetters(3)
+	b.expectSeries("rocketmq_go_open_dead_letters", `consumer_group="G"`, "3")
+	b.client.dropGroup(true)
+	b.expectSeries("rocketmq_go_open_dead_letters", `consumer_group="G"`, "0")
+}
+
 // TestMetricTable compares what a broker serves with the table: every metric is there once something has happened.
 func TestMetricTable(t *testing.T) {
 	t.Parallel()

@@ -201,7 +201,7 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 		f.deadLettersComplete = false
 	} else {
 		for group, count := range master.deadLetters {
-			f.openDeadLetters[group] += count.Open
+			f.openDeadLetters[group] += count.Alerting()
 		}
 	}
 	f.explainByDownReplicas(name, inService(brokers))

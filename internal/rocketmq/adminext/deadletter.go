@@ -14,8 +14,19 @@ type DeadLetterCount struct {
 	Total int64 `json:"total"`
 	// Open counts those that were neither resent nor dismissed.
 	Open int64 `json:"open"`
+	// GroupGone means that the broker has the letters, but not their consumer group. Only the list of all says so.
+	GroupGone bool `json:"groupGone,omitempty"`
 	// Handled holds the others in order, if the request names a group.
 	Handled []DeadLetterRange `json:"handled,omitempty"`
+}
+
+// Alerting returns the number of letters that raise an alert. Those of a deleted consumer group cannot be resent to
+// it, and nobody waits for them.
+func (c DeadLetterCount) Alerting() int64 {
+	if c.GroupGone {
+		return 0
+	}
+	return c.Open
 }
 
 // DeadLetterMarks is the body of MARK_DEAD_LETTERS.

@@ -152,6 +152,7 @@ func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadL
 					}
 				}
 				c.Handled = nil
+				c.GroupGone = s.Meta.Group(group) == nil
 				counts[group] = c
 			}
 		}

@@ -50,7 +50,8 @@ var trafficSection = section{status: trafficStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_open_dead_letters", Type: gauge, Labels: []string{"consumer_group"},
-		Help:    "Dead letters that were not resent, dismissed or consumed by a worker. Only a master reports them.",
+		Help: "Dead letters of an existing consumer group that were not resent, dismissed or consumed by a worker. " +
+			"Only a master reports them.",
 		Collect: collectOpenDeadLetters,
 	},
 	{
@@ -103,7 +104,7 @@ func collectOpenDeadLetters(s *scrape) {
 	}
 	counts := s.DeadLetters.Counts(func(string) bool { return true })
 	for _, group := range slices.Sorted(maps.Keys(counts)) {
-		s.add(float64(counts[group].Open), group)
+		s.add(float64(counts[group].Alerting()), group)
 	}
 }
 
