@@ -1,11 +1,6 @@
 package adminclient
 
 import (
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -55,13 +50,4 @@ func IsPlaceholder(t body.TopicConfig) bool {
 func (s *Settings) Places(topic string) bool {
 	t, _ := s.Topic(topic)
 	return t.WriteQueueNums > 0 || t.Perm != 0
-}
-
-// OrderList returns the fixed queue list of a topic that has so many write queues on each group.
-func OrderList(queues map[string]int32) string {
-	var items []string
-	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		items = append(items, fmt.Sprintf("%s:%d", name, queues[name]))
-	}
-	return strings.Join(items, ";")
 }

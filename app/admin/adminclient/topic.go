@@ -143,6 +143,7 @@ func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 
 // DeleteTopicOn deletes a topic from all brokers of a roster and then from the name servers. It changes
 // nothing if a group would keep the topic, because the next user of the name would get its messages.
+// A fixed list of queues goes first, because a repetition finds only a topic that some broker still has.
 // It refuses a topic that a neighbor has too, except that of a consumer group, which each cluster has for itself.
 func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) error {
 	if err := c.checkOwnRoster(r); err != nil {
@@ -166,14 +167,20 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 	if err := c.checkUnprotected(ctx, r.Brokers, topic); err != nil {
 		return err
 	}
+	moves, _ := c.Moves(ctx) // One name server is enough.
+	_, hasMoved := moves[topic]
+	list, err := c.unlistQueues(ctx, r, topic, hasMoved)
+	if err != nil {
+		return fmt.Errorf("the topic stays, because its fixed list of queues cannot be deleted: %w", err)
+	}
 	req := request{Code: code.DeleteTopicInBroker, Header: inCluster(&header.DeleteTopicRequest{Topic: topic})}
-	err := r.Change(scope, func(master Broker) error {
+	err = r.Change(scope, func(master Broker) error {
 		// Apache's replicas need a request of their own.
 		group := slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.Name != master.Name })
 		return ForEach(group, func(b Broker) error { return c.Do(ctx, b.Addr, req) })
 	})
 	if err != nil {
-		return err
+		return c.relistQueues(ctx, topic, list, err)
 	}
 	for _, cluster := range Clusters(r.Brokers) {
 		h := &header.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}
@@ -181,48 +188,8 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 			return &RouteError{err}
 		}
 	}
-	moves, _ := c.Moves(ctx) // One name server is enough.
-	_, hasMoved := moves[topic]
-	err = c.unlistQueues(ctx, r, topic, hasMoved)
 	c.forgetMove(ctx, topic, hasMoved)
-	if err != nil {
-		return fmt.Errorf("the topic is deleted, but a name server may still have a fixed list of its queues: %w", err)
-	}
 	return nil
-}
-
-// unlistQueues deletes a topic's fixed list of queues. If another cluster may still have the topic, it
-// removes only the broker groups of the roster. The other side of a move is missing from the route while it is down.
-func (c *Client) unlistQueues(ctx context.Context, r *Roster, topic string, hasMoved bool) error {
-	routed, err := c.TopicBrokers(ctx, topic)
-	isElsewhere := slices.ContainsFunc(routed, func(b Broker) bool { return !r.covers(b) })
-	isUnknown := err != nil && Code(err) != code.TopicNotExist
-	if !isElsewhere && !isUnknown && !hasMoved {
-		return c.DeleteKV(ctx, OrderNamespace, topic)
-	}
-	list, err := c.KV(ctx, OrderNamespace, topic)
-	if Code(err) == code.QueryNotFound {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return c.PutOrderList(ctx, topic, Unlist(list, func(name string) bool { return IndexOf(r.Groups(), name) >= 0 }))
-}
-
-// PutOrderList replaces a topic's fixed list of queues. With an empty one, producers use the queues of the route.
-func (c *Client) PutOrderList(ctx context.Context, topic, list string) error {
-	if list == "" {
-		return c.DeleteKV(ctx, OrderNamespace, topic)
-	}
-	return c.PutKV(ctx, OrderNamespace, topic, list)
-}
-
-// Unlist returns a fixed list of queues without the broker groups that drop selects.
-func Unlist(list string, drop func(group string) bool) string {
-	return strings.Join(slices.DeleteFunc(strings.Split(list, ";"), func(entry string) bool {
-		name, _, _ := strings.Cut(entry, ":")
-		return drop(name)
-	}), ";")
 }
 
 // RouteError means that the brokers have deleted a topic, but a name server could not be told.

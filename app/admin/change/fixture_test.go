@@ -30,6 +30,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -56,8 +57,12 @@ type fixture struct {
 	attempts int
 }
 
-func start(t *testing.T) *fixture {
-	c := testcluster.Start(t, testcluster.Options{Keys: testcluster.Keys{
+func start(t *testing.T) *fixture { return startWithSecret(t, "") }
+
+// startWithSecret gives the servers a cluster secret, unless the file's name is empty. The tools lack it.
+// A simulated network has no such secret, so this needs real time.
+func startWithSecret(t *testing.T, file string) *fixture {
+	c := testcluster.Start(t, testcluster.Options{SecretFile: file, Keys: testcluster.Keys{
 		"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"initAuthenticationUser":               `{"username":"root","password":"root-secret"}`,
 		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"inner-secret"}`,
@@ -84,7 +89,7 @@ type mortal struct {
 }
 
 func (m *mortal) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := m.Network.Dial(ctx, addr)
+	conn, err := netw.Dial(ctx, m.Network, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -159,8 +164,15 @@ func (f *fixture) run(command string, requests int64) result {
 		ok = f.post(ctx, env, rest)
 	}
 	killed := ctx.Err() != nil
-	time.Sleep(time.Second) // The broker groups and the name server learn of the change.
+	f.settle() // The broker groups and the name server learn of the change.
 	return result{ok, killed, out.String()}
+}
+
+// settle lets background work end. A test in real time must not depend on any.
+func (f *fixture) settle() {
+	if simnet.Of(f.t) != nil {
+		time.Sleep(time.Second)
+	}
 }
 
 // signing spares the console a login.
@@ -189,7 +201,7 @@ func (f *fixture) post(ctx context.Context, env cli.Env, pathAndForm string) boo
 	response := httptest.NewRecorder()
 	web.Handler().ServeHTTP(response, req)
 	fmt.Fprint(env.Stdout, response.Body)
-	time.Sleep(time.Second) // A resend goes on after its page.
+	f.settle() // A resend goes on after its page.
 	ended, end := context.WithCancel(ctx)
 	end()
 	check.NoError(f.t, web.Run(ended)) // It frees the port.
@@ -263,6 +275,9 @@ func (f *fixture) state() (lines []string) {
 	}
 	for _, topic := range check.Must(f.admin.Topics(ctx)) {
 		add("the name server has %s", topic)
+	}
+	for topic, list := range check.Must(f.admin.KVTable(ctx, adminclient.OrderNamespace)) {
+		add("the fixed list of %s is %s", topic, list)
 	}
 	slices.Sort(lines)
 	return lines

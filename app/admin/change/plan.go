@@ -27,6 +27,11 @@ type Writes struct {
 // Write stores definitions. Whatever tells where a topic belongs comes before the topic opens, so
 // a new plan finds the rest.
 func (e *Editor) Write(ctx context.Context, w Writes) error {
+	if len(w.OrderLists) > 0 {
+		if err := e.Client.CheckRightToOrderLists(ctx); err != nil {
+			return err
+		}
+	}
 	err := e.writePlaceholders(w.Plan, func(addr string, topics []body.TopicConfig) error {
 		return e.Client.PutTopics(ctx, addr, topics)
 	})

@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
 
 // change is one change as each tool spells it. See fixture.run.
@@ -27,8 +29,9 @@ type change struct {
 }
 
 const (
-	inCluster  = " -c DefaultCluster"
-	createUser = "castor user create NAME -password-file DIR/password"
+	inCluster     = " -c DefaultCluster"
+	createUser    = "castor user create NAME -password-file DIR/password"
+	createOrdered = "mqadmin updateTopic -t NAME -r 1 -w 1 -o true" + inCluster
 	// mqadminDefaults matches the settings for which Apache's tool has defaults of its own.
 	mqadminDefaults = "consumeBroadcastEnable|consumeFromMinEnable"
 )
@@ -51,13 +54,10 @@ var changes = []change{{
 	},
 	differs: map[string]string{"mqadmin": "offset in NAME/1"},
 }, {
-	name: "delete a topic", inUse: true, effect: "the name server has NAME",
-	commands: []string{
-		"castor topic delete NAME -yes",
-		"mqadmin deleteTopic -t NAME" + inCluster,
-		"apply -prune topics: {}",
-		"console /topic/delete topic=NAME",
-	},
+	name: "delete a topic", inUse: true, effect: "the name server has NAME", commands: deleteTopic,
+}, {
+	name: "delete an ordered topic", before: []string{createOrdered}, effect: "the fixed list of NAME",
+	commands: deleteTopic,
 }, {
 	name: "restore a topic", inUse: true, before: []string{"castor topic delete NAME -yes"},
 	effect:   "b: NAME has 2 messages",
@@ -181,6 +181,13 @@ var changes = []change{{
 	},
 }}
 
+var deleteTopic = []string{
+	"castor topic delete NAME -yes",
+	"mqadmin deleteTopic -t NAME" + inCluster,
+	"apply -prune topics: {}",
+	"console /topic/delete topic=NAME",
+}
+
 var deleteGroup = []string{
 	"castor consumer delete NAME -yes",
 	"mqadmin deleteSubGroup -g NAME -r true" + inCluster,
@@ -295,11 +302,7 @@ func TestCreationFinishesOnlyItself(t *testing.T) {
 			{"castor user create NAME -allow Topic:T=Pub", user + onA},
 		} {
 			f.prepare(change{before: commands[1:]})
-			begin := f.state()
-			if r := f.run(commands[0], never); r.ok || !strings.Contains(r.output, "exists already") {
-				t.Errorf("%q: %s", commands, r.output)
-			}
-			f.expectDifference(commands[0], begin, f.state(), "")
+			f.expectRefused("exists already", commands[0])
 		}
 	})
 }
@@ -310,25 +313,64 @@ func TestARefusedDeletionOfAConsumerGroupChangesNothing(t *testing.T) {
 		f.prepare(change{inUse: true})
 		f.must("castor user create topics -password-file DIR/password -allow Topic:*=All -allow Group:*=Get,List " +
 			"-allow Cluster:*=Get,List")
-		begin := f.state()
 		f.signer = auth.Credentials{AccessKey: "topics", SecretKey: "secret-1"}
-		for _, command := range deleteGroup {
-			r := f.run(command, never)
-			if r.ok || !strings.Contains(r.output, "permission") {
-				t.Errorf("%s: %s", command, r.output)
-			}
-			f.expectDifference(command, begin, f.state(), "")
-		}
+		f.expectRefused("permission", deleteGroup...)
 	})
 }
 
-func TestARepeatedDeletionRemovesTheListOfAnOrderedTopic(t *testing.T) {
+// expectRefused fails unless each command ends with some words, and changes nothing.
+func (f *fixture) expectRefused(words string, commands ...string) {
+	f.t.Helper()
+	for _, command := range commands {
+		begin := f.state()
+		if r := f.run(command, never); r.ok || !strings.Contains(r.output, words) {
+			f.t.Errorf("%s: %s", command, r.output)
+		}
+		f.expectDifference(command, begin, f.state(), "")
+	}
+}
+
+func TestAnOrderedTopicStaysWholeIfTheNameServersRefuseTheUser(t *testing.T) {
+	f := startWithSecret(t, testcluster.SecretFile(t))
+	f.must("castor user create topics -password-file DIR/password -allow Topic:*=All -allow Group:*=All " +
+		"-allow Cluster:*=Get,List")
+	f.prepare(change{before: []string{createOrdered, "mqadmin exportMetadata -f DIR" + inCluster}})
+	user := auth.Credentials{AccessKey: "topics", SecretKey: "secret-1"}
+	f.signer = user
+	f.expectRefused("super user", deleteTopic...)
+
+	f.signer = root
+	f.must(deleteTopic[0])
+	f.signer = user
+	f.expectRefused("super user", createOrdered, "apply topics: {NAME: {queues: 1, order: true}}",
+		"mqadmin updateTopicList -f DIR/metadata.json"+inCluster)
+	f.must("castor topic create NAME", deleteTopic[0]) // A topic without a list needs no super user.
+}
+
+func TestAnOrderedTopicKeepsItsListIfTheBrokersRefuseTheUser(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t)
-		f.must("mqadmin updateOrderConf -t Left -m put -v b:2") // The brokers have deleted the topic.
-		f.must("castor topic delete Left -yes")
-		if r := f.run("castor topic delete Left -yes", never); !strings.Contains(r.output, "there is no topic") {
-			t.Errorf("the list stays: %s", r.output)
+		f.prepare(change{before: []string{createOrdered}})
+		f.must("castor user create reader -password-file DIR/password -allow Topic:*=Get,List " +
+			"-allow Group:*=Get,List -allow Cluster:*=Get,List")
+		f.signer = auth.Credentials{AccessKey: "reader", SecretKey: "secret-1"}
+		f.expectRefused("permission", deleteTopic...)
+	})
+}
+
+func TestDeadLettersOfADeletedConsumerGroupRaiseNoAlert(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t)
+		f.prepare(change{inUse: true})
+		isRaised := func() bool {
+			return strings.Contains(f.run("castor status", never).output, f.name+" has dead letters")
 		}
+		check.Equal(t, "the alert at first", isRaised(), true)
+		for _, b := range f.masters { // An application's own admin client leaves the letters.
+			check.NoError(t, f.admin.DeleteGroupInCluster(t.Context(), b.Addr, f.name, true))
+		}
+		check.Equal(t, "the alert without the consumer group", isRaised(), false)
+		f.must("castor consumer create NAME")
+		check.Equal(t, "the alert with a new consumer group", isRaised(), true)
 	})
 }

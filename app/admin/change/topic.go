@@ -186,12 +186,4 @@ func (e *Editor) TopicExists(ctx context.Context, name string) (bool, error) {
 	return false, nil
 }
 
-// HasLeftQueueList reports whether the name servers still list queues of the roster for an ordered topic that its
-// brokers lack. An interrupted deletion leaves that list, which DeleteTopic removes last.
-func (e *Editor) HasLeftQueueList(ctx context.Context, name string) bool {
-	list, err := e.Client.KV(ctx, adminclient.OrderNamespace, name)
-	isOwn := func(group string) bool { return adminclient.IndexOf(e.Roster.Groups(), group) >= 0 }
-	return err == nil && adminclient.Unlist(list, isOwn) != list
-}
-
 func isDenied(err error) bool { return adminclient.Code(err) == code.NoPermission }

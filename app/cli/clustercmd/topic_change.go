@@ -249,7 +249,7 @@ func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		if !exists && len(r.Missing) > 0 {
 			return unchanged("the running broker groups have no topic %q, and %w", t.operand, r.Missing[0].Masterless())
-		} else if !exists && !t.editor(r).HasLeftQueueList(ctx, t.operand) {
+		} else if !exists {
 			return t.topicNotFound(ctx)
 		}
 		err = confirm(ctx, t, func() string {

@@ -42,7 +42,7 @@ type refusal struct {
 
 // sideQuestions are the requests that a command can do without.
 var sideQuestions = []code.Request{
-	code.GetLastReset, code.GetBacklogs,
+	code.GetLastReset, code.GetBacklogs, code.GetNamesrvConfig,
 	code.GetMissed, code.GetReconciliation, code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetKVListByNamespace,
 }
 

@@ -227,7 +227,8 @@ var goldenCases = []struct {
 		responses{code.GetAllSubscriptionGroupConfig: policyGroup, code.DeleteSubscriptionGroup: nil}},
 	{"164-deleteTopic", "deleteTopic -c DefaultCluster -t AdminTopic", false,
 		responses{code.GetBrokerClusterInfo: clusters, code.GetRouteInfoByTopic: route, code.DeleteTopicInBroker: nil,
-			code.DeleteTopicInNamesrv: nil, code.DeleteKVConfig: nil, code.GetTopicConfig: []byte("{}")}},
+			code.DeleteTopicInNamesrv: nil, code.GetKVListByNamespace: &refusal{code: code.QueryNotFound},
+			code.GetTopicConfig: []byte("{}")}},
 }
 
 // now matches the current time in a golden output.

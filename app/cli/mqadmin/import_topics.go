@@ -30,6 +30,11 @@ func (t *tool) importTopics(e *exported) error {
 	if err != nil {
 		return err
 	}
+	if len(p.lists)+len(p.queues) > 0 {
+		if err := t.client.CheckRightToOrderLists(t.ctx); err != nil {
+			return err
+		}
+	}
 	if p.divided {
 		t.warnOfShares(e)
 	}

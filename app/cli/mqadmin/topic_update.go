@@ -174,6 +174,9 @@ func updateTopic(t *tool) error {
 	plan := w.ReadAndPlan(t.ctx, t.client, w.Wanted)
 	var cases []change.Case
 	if len(ordered) > 0 {
+		if err := t.client.CheckRightToOrderLists(t.ctx); err != nil {
+			return err
+		}
 		cases = append(cases, change.WithOrderList)
 	}
 	var c body.TopicConfig

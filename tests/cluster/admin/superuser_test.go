@@ -95,10 +95,11 @@ func TestAUserDeletesATopicWithTheRightDeleteAlone(t *testing.T) {
 
 	check.NoError(t, toolOf(shop).DeleteTopic(ctx, "DefaultCluster", "Plain"))
 
-	// A name server cannot tell a deleted topic from one whose brokers are down, so it keeps a list that exists.
+	// Only a super user may change a list that exists, so its topic stays too.
 	err := toolOf(shop).DeleteTopic(ctx, "DefaultCluster", "Listed")
 	check.Equal(t, "the refusal", adminclient.Code(err), code.NoPermission)
-	check.Equal(t, err.Error(), strings.HasPrefix(err.Error(), "the topic is deleted, but"), true)
+	check.Equal(t, err.Error(), strings.HasPrefix(err.Error(), "the topic stays"), true)
+	check.Must(toolOf(admin).TopicConfig(ctx, master, "Listed"))
 	check.Equal(t, "the list", check.Must(toolOf(shop).KV(ctx, adminclient.OrderNamespace, "Listed")), "broker-a:1")
 	check.NoError(t, toolOf(admin).DeleteKV(ctx, adminclient.OrderNamespace, "Listed"))
 
