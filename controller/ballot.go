@@ -383,35 +383,57 @@ func (t *tally) compareCandidates(a, b int64) int {
 		cmp.Compare(t.masters(t.g.Replicas[a].host()), t.masters(t.g.Replicas[b].host())), cmp.Compare(a, b))
 }
 
-// explain tells an operator why the group has no master, and what ends that.
+// askTheStatus ends every text that an operator reads where a loss may have to be accepted. Controllers that
+// have just begun to lead may not have heard a replica that runs, so they never advise that themselves.
+const askTheStatus = "run castor status, which also asks the replicas, to learn whether a loss must be accepted"
+
+// explain tells castor status why the group has no master, and which command would end that with a loss.
 func (t *tally) explain() string {
+	reason, best := t.obstacle()
+	if best == noMaster {
+		return reason
+	}
+	return fmt.Sprintf("%s; to go on with the log of replica %d, run %v", reason, best,
+		cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", t.g.Cluster, t.g.Name, best))
+}
+
+// advise is explain for the log and for a refusal, which reach an operator unchecked.
+func (t *tally) advise() string {
+	reason, best := t.obstacle()
+	if best == noMaster {
+		return reason
+	}
+	return reason + "; " + askTheStatus
+}
+
+// obstacle says why the group has no master. Unless best is noMaster, an operator can end the wait by accepting
+// that replica's log.
+func (t *tally) obstacle() (reason string, best int64) {
 	v, _ := t.verdict()
-	var reason string
 	switch {
 	case len(v.Complete) > 0:
-		return "an election is in progress"
+		return "an election is in progress", noMaster
 	case t.rival != "" && !t.g.hasHistory():
 		return "the election waits for the controllers' disks: the controller at " + t.rival + " holds the log of " +
-			"another quorum; mount the disks of the others, or stop that controller if they are lost"
+			"another quorum; mount the disks of the others, or stop that controller if they are lost", noMaster
 	case v.InGrace && len(v.Missing) > 0:
-		return fmt.Sprintf("the election waits up to %v for %s", election.Grace, t.g.describeAddrs(v.Missing))
+		return fmt.Sprintf("the election waits up to %v for %s", election.Grace, t.g.describeAddrs(v.Missing)), noMaster
 	case v.InGrace:
-		return fmt.Sprintf("the election waits up to %v for further replicas", election.Grace)
+		return fmt.Sprintf("the election waits up to %v for further replicas", election.Grace), noMaster
 	case len(v.Missing) > 0:
 		reason = "the election waits for " + t.g.describeAddrs(v.Missing) +
 			", which may hold acknowledged messages that the others lack"
 	case !t.g.hasHistory() && len(t.reports) < max(1, t.candidates):
 		return fmt.Sprintf("the first election waits for the running replicas: %d of %d have reported",
-			len(t.reports), max(1, t.candidates))
+			len(t.reports), max(1, t.candidates)), noMaster
 	default:
 		reason = "no store is known to hold every acknowledged message"
 	}
-	best := t.highestReporter()
+	best = t.highestReporter()
 	if best == noMaster {
-		return reason + "; no replica that could be master is running"
+		reason += "; no replica that could be master is running"
 	}
-	return fmt.Sprintf("%s; to go on with the log of replica %d, run %v", reason, best,
-		cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", t.g.Cluster, t.g.Name, best))
+	return reason, best
 }
 
 // highestReporter returns the replica with the highest log among those that could serve, whether or

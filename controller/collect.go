@@ -108,7 +108,7 @@ func (s *Server) advanceLocked(st *State, now time.Time) (due map[string]Command
 				s.expectLocked(g, p.Master, masters(), now)
 			}
 		} else if now.Sub(n.since) >= noticeAfter {
-			if text := t.explain(); text != n.logged {
+			if text := t.advise(); text != n.logged {
 				waiting[name] = text
 				n.logged = text
 			}
@@ -141,7 +141,7 @@ func (s *Server) awaitPromotion(sealed *Group, named int64, answer func(Result))
 		switch {
 		case g.Master == noMaster:
 			s.mu.Lock()
-			res.Err = electionFailed(s.tallyLocked(g, s.clock.Now()).explain())
+			res.Err = electionFailed(s.tallyLocked(g, s.clock.Now()).advise())
 			s.mu.Unlock()
 		case named > noMaster && g.Master != named:
 			res.Err = electionFailed(fmt.Sprintf("replica %d %s, so replica %d was elected", named, fault, g.Master))

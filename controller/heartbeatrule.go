@@ -117,7 +117,7 @@ func (c *Elect) failure(g *Group) *code.Error {
 	if !g.inherits() {
 		return code.New(code.ControllerElectMasterFailed, "Failed to elect a new master")
 	}
-	return electionFailed("eligible are " + g.describe(g.members()) + "; any other replica needs --acceptLoss")
+	return electionFailed("eligible are " + g.describe(g.members()) + "; " + askTheStatus)
 }
 
 // promote makes winner the master. Members that are alive and healthy stay in the set, if the

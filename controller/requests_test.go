@@ -185,7 +185,9 @@ func TestOperatorLearnsTheOutcomeOfAnElection(t *testing.T) {
 	f := serveGroup(t, newSealing(t, 0).state, func(g *Group) { g.SyncStateSet = []int64{1, 2} })
 	f.hear(1, 2, 3)
 	const failed, name3 = code.ControllerElectMasterFailed, "brokerId=3 designateElect=true "
-	mentions(t, f.expect(failed, code.ControllerElectMaster, name3+"acceptLoss=false")["remark"], "needs --acceptLoss")
+	refusal := f.expect(failed, code.ControllerElectMaster, name3+"acceptLoss=false")["remark"]
+	mentions(t, refusal, "castor status") // Only that asks the replicas, and so may advise a loss.
+	check.Equal(t, refusal, strings.Contains(refusal, "--acceptLoss"), false)
 	mentions(t, f.expect(failed, code.ControllerElectMaster, name3+"acceptLoss=true")["remark"], "running master")
 	mentions(t, f.expect(failed, code.ControllerElectMaster, name3+"acceptLoss=true deposeEpoch=1")["remark"],
 		"the election waits for")

@@ -175,7 +175,8 @@ func (c *Elect) refusalReason(g *Group, named int64) string {
 	case !c.isAlive(named):
 		fault = "is not running"
 	case !g.trusts(named) && g.hasHistory() && !c.allowsOutsider(g):
-		fault = "may lack acknowledged messages, so its election needs --acceptLoss"
+		return fmt.Sprintf("replica %d may lack acknowledged messages; eligible are %s; %s",
+			named, g.describe(g.members()), askTheStatus)
 	default:
 		return ""
 	}

@@ -308,13 +308,16 @@ func TestRefusalsNameTheWayOut(t *testing.T) {
 	s.seal()
 	s.report(3, 50)
 	const eligible = "eligible are replica 1 at host1, replica 2 at host2"
-	s.refuses(s.name(3, false), code.ControllerElectMasterFailed, "needs --acceptLoss; "+eligible)
+	s.refuses(s.name(3, false), code.ControllerElectMasterFailed, "acknowledged messages; "+eligible)
 	s.refuses(s.name(2, true), code.ControllerElectMasterFailed, "is not running; "+eligible)
 	s.refuses(s.name(9, true), code.ControllerElectMasterFailed, "not registered; "+eligible)
 	s.refuses(&Elect{Name: testGroup, KnownEpoch: maxMasterEpoch}, code.ControllerElectMasterFailed, "used up")
 	if text := s.tally().explain(); !strings.Contains(text, "waits for replica 1 at host1, replica 2 at host2") ||
 		!strings.HasSuffix(text, "-c C -bn broker-a -b 3 --acceptLoss") {
 		t.Error(text)
+	}
+	if text := s.tally().advise(); !strings.HasSuffix(text, "that the others lack; "+askTheStatus) {
+		t.Errorf("the log would say %q", text)
 	}
 	s.apply(s.name(3, true))
 	s.want("3 [3] []")
