@@ -71,7 +71,7 @@ var gapCauses = map[adminext.Cause]label{
 	adminext.NotMaster:   "No master answers, so its states may be old.",
 	adminext.Unreachable: "It was not searched.",
 	adminext.Unsupported: "Its release finds only stored messages of a named topic.",
-	adminext.LongTrace:   "It lists only its newest 64 trace messages of an id.",
+	adminext.LongTrace:   "It lists only its newest trace messages of an id.",
 }
 
 // stateBadge shows the state of a later release by its name.

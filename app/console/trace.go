@@ -27,13 +27,16 @@ func (r *request) addTrace(m *adminclient.Message) {
 	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
 	r.warn(ignoring(err, code.TopicNotExist))
 	var events []adminclient.TraceEvent
-	for _, found := range gather(r, brokers, func(b adminclient.Broker) ([]adminclient.TraceEvent, error) {
+	for _, found := range gather(r, brokers, func(b adminclient.Broker) (adminclient.Trace, error) {
 		found, err := r.admin.Trace(r.ctx, []adminclient.Broker{b}, adminclient.KeyQuery{
 			Topic: topic, Key: m.ID(), Type: adminclient.ByKey, End: math.MaxInt64, Limit: maxKeyMatches,
 		})
 		return found, ignoring(err, code.NoMessage)
 	}) {
-		events = append(events, found...)
+		events = append(events, found.Events...)
+		for _, g := range found.Gaps {
+			r.notify(caution, "Some data is missing.", g.Broker+": "+r.T(gapCauses[g.Cause]))
+		}
 	}
 	slices.SortStableFunc(events, func(a, b adminclient.TraceEvent) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	t := newTable("Time", "Event", "Producer or consumer group", "Address", "Duration (ms)", "State")

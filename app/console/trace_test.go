@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -23,4 +24,17 @@ func TestATraceSaysHowAnAttemptHasFailed(t *testing.T) {
 	for _, want := range []string{"exception", "timeout", "no result"} {
 		v.await("GET "+messageURL("a", "sessions", position)+"&trace=sessions", "", "Failed: "+want)
 	}
+}
+
+func TestATraceThatIsCutShortSaysSo(t *testing.T) {
+	c, a, cfg := twoGroups(t, nil)
+	var id string
+	for i := range maxKeyMatches + 1 {
+		h := testcluster.Send("sessions", 0, message.PropKeys, "id", message.PropUniqueKey, "id")
+		id, _ = c.OK(a, code.SendMessage, h, fmt.Appendf(nil, "SubAfter\x01r\x01id\x01%d\x01true", i)).Ext("msgId")
+	}
+	_, position, err := message.ParseID(id)
+	check.NoError(t, err)
+	v := visit(t, Config{Admin: cfg})
+	v.await("GET "+messageURL("a", "sessions", position)+"&trace=sessions", "", "only its newest trace messages")
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -46,6 +47,14 @@ func (q *KeyQuery) matches(m *Message) bool {
 
 // QueryMessages returns matching messages, oldest first. It fails with NO_MESSAGE if there is none.
 func (c *Client) QueryMessages(ctx context.Context, brokers []Broker, q KeyQuery) ([]*Message, error) {
+	found, _, err := c.queryMessages(ctx, brokers, q)
+	return found, err
+}
+
+// queryMessages is QueryMessages, and also names the broker groups that may have older matches than they return.
+func (c *Client) queryMessages(
+	ctx context.Context, brokers []Broker, q KeyQuery,
+) (found []*Message, cutShort []string, _ error) {
 	h := &header.QueryMessageRequest{
 		Topic: q.Topic, Key: q.Key, MaxNum: q.Limit, BeginTimestamp: q.Begin, EndTimestamp: q.End,
 		LastKey: q.LastKey, UniqueKeyQuery: header.Some(q.Type == ByUniqueID),
@@ -53,28 +62,32 @@ func (c *Client) QueryMessages(ctx context.Context, brokers []Broker, q KeyQuery
 	if q.Type != ByUniqueID {
 		h.IndexType = string(q.Type)
 	}
-	var found []*Message
 	for _, b := range brokers {
 		r, err := c.Call(ctx, b.Addr, request{Code: code.QueryMessage, Header: h})
 		if Code(err) == code.QueryNotFound {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		list, err := parseMessages(r.Body, b)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
+		}
+		_, saysSo := r.Ext(adminext.CutShortField)
+		isFull := q.Limit > 0 && len(list) >= int(q.Limit) // Apache's brokers say nothing.
+		if saysSo || isFull {
+			cutShort = append(cutShort, b.Name)
 		}
 		found = append(found, slices.DeleteFunc(list, func(m *Message) bool { return !q.matches(m) })...)
 	}
 	if len(found) == 0 {
-		return nil, &ResponseError{Code: code.NoMessage, Remark: "query message by key finished, but no message."}
+		return nil, nil, &ResponseError{Code: code.NoMessage, Remark: "query message by key finished, but no message."}
 	}
 	slices.SortStableFunc(found, func(a, b *Message) int {
 		return cmp.Compare(a.Record.StoreTimestamp(), b.Record.StoreTimestamp())
 	})
-	return found, nil
+	return found, cutShort, nil
 }
 
 // MessageAt returns the message at a position in a broker's log.

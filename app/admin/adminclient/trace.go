@@ -6,6 +6,8 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // TraceKind is the type of a trace record, in lower case. Java: TraceType.
@@ -52,18 +54,29 @@ type TraceEvent struct {
 	Failure string `json:"failure,omitempty"`
 }
 
-// Trace returns the events of the message with the id q.Key, from the trace topic q.Topic. It also
-// returns the readable events if some trace messages are damaged.
-func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) ([]TraceEvent, error) {
-	found, err := c.QueryMessages(ctx, brokers, q)
-	if err != nil {
-		return nil, err
-	}
-	return TraceEvents(found, q.Key)
+// Trace is what a trace topic has about one message.
+type Trace struct {
+	Events []TraceEvent
+	// Gaps names the broker groups that may have older events than they have returned.
+	Gaps []adminext.Gap
 }
 
-// TraceEvents returns the events of one message in trace messages, even if some of those are damaged.
-func TraceEvents(found []*Message, id string) (events []TraceEvent, failed error) {
+// Trace returns the events of the message with the id q.Key, from the trace topic q.Topic. It also
+// returns the readable events if some trace messages are damaged.
+func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) (t Trace, _ error) {
+	found, cutShort, err := c.queryMessages(ctx, brokers, q)
+	if err != nil {
+		return t, err
+	}
+	for _, name := range cutShort {
+		t.Gaps = append(t.Gaps, adminext.Gap{Broker: name, Cause: adminext.LongTrace, Detail: q.Key})
+	}
+	t.Events, err = traceEvents(found, q.Key)
+	return t, err
+}
+
+// traceEvents returns the events of one message in trace messages, even if some of those are damaged.
+func traceEvents(found []*Message, id string) (events []TraceEvent, failed error) {
 	const maxTraceBytes = 4 << 20
 	seen := map[string]bool{} // The index repeats a message that has the key twice, and a failover a send.
 	for _, trace := range found {

@@ -100,9 +100,24 @@ func TestATraceThatIsCutShortSaysSo(t *testing.T) {
 			})
 			var text strings.Builder
 			check.NoError(t, r.WriteText(&text, time.UTC))
-			saysSo := strings.Contains(text.String(), "lists only its newest 64 trace messages of an id")
+			saysSo := strings.Contains(text.String(), "lists only its newest trace messages of an id")
 			check.Equal(t, text.String(), saysSo, written > maxTraceMessages)
 		}
+	})
+}
+
+func TestATraceThatTheBrokersLimitCutsShortSaysSo(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1, Keys: testcluster.Keys{"maxMsgsNumBatch": "2"}})
+		addr := s.Brokers[0].Addr
+		s.createTopics(addr, "Traces")
+		for i := range 3 {
+			h := testcluster.Send("Traces", 0, message.PropKeys, "id", message.PropUniqueKey, fmt.Sprint(i))
+			s.OK(addr, code.SendMessage, h, []byte("SubAfter\x01request\x01id\x011\x01true"))
+		}
+		var r Report
+		check.NoError(t, r.AddTraces(t.Context(), s.admin, "Traces", "id"))
+		check.Equal(t, "events and gaps", [2]int{len(r.Traces[0].Events), len(r.Gaps)}, [2]int{2, 1})
 	})
 }
 

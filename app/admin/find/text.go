@@ -59,7 +59,7 @@ var causes = map[adminext.Cause]string{
 	adminext.NotMaster:   "has no master that answers, so its states may be old",
 	adminext.Unreachable: "was not searched",
 	adminext.Unsupported: "runs a release that finds only stored messages of a named topic",
-	adminext.LongTrace:   fmt.Sprint("lists only its newest ", maxTraceMessages, " trace messages of an id"),
+	adminext.LongTrace:   "lists only its newest trace messages of an id",
 }
 
 // describe returns a text of a table, or the name that a later release has given.

@@ -27,8 +27,6 @@ type Trace struct {
 	Events []adminclient.TraceEvent `json:"events"` // Oldest first.
 	// Reason says why there are no events, if every broker group has answered.
 	Reason string `json:"reason,omitempty"`
-
-	cutShort bool // The broker has returned as many trace messages as it can.
 }
 
 // AddTraces reads the timelines of the matches from a trace topic. Without a match it takes the key for
@@ -50,7 +48,7 @@ func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, ke
 	if len(r.Traces) == 0 {
 		r.Traces = []Trace{{ID: strings.TrimSpace(key), Events: []adminclient.TraceEvent{}}}
 	}
-	found := make([][]Trace, len(brokers))
+	found := make([][]adminclient.Trace, len(brokers))
 	failures := make([]error, len(brokers))
 	cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
 		found[i], failures[i] = readTraces(ctx, c, b, topic, r.Traces)
@@ -64,9 +62,7 @@ func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, ke
 		}
 		for j, t := range found[i] {
 			r.Traces[j].Events = append(r.Traces[j].Events, t.Events...)
-			if t.cutShort {
-				r.Gaps = append(r.Gaps, adminext.Gap{Broker: brokers[i].Name, Cause: adminext.LongTrace, Detail: t.ID})
-			}
+			r.Gaps = append(r.Gaps, t.Gaps...)
 		}
 	}
 	reason := sync.OnceValue(func() string { return WhyNoTrace(ctx, c, brokers, topic) })
@@ -101,17 +97,13 @@ func WhyNoTrace(ctx context.Context, c *adminclient.Client, brokers []adminclien
 // readTraces returns what one broker has of each trace, up to its first failure.
 func readTraces(
 	ctx context.Context, c *adminclient.Client, b adminclient.Broker, topic string, wanted []Trace,
-) (found []Trace, _ error) {
+) (found []adminclient.Trace, _ error) {
 	for _, t := range wanted {
-		messages, err := c.QueryMessages(ctx, []adminclient.Broker{b}, adminclient.KeyQuery{
+		part, err := c.Trace(ctx, []adminclient.Broker{b}, adminclient.KeyQuery{
 			Topic: topic, Key: t.ID, Type: adminclient.ByKey, End: math.MaxInt64, Limit: maxTraceMessages,
 		})
+		found = append(found, part)
 		if err != nil && adminclient.Code(err) != code.NoMessage {
-			return found, err
-		}
-		events, err := adminclient.TraceEvents(messages, t.ID)
-		found = append(found, Trace{ID: t.ID, Events: events, cutShort: len(messages) >= maxTraceMessages})
-		if err != nil {
 			return found, err
 		}
 	}

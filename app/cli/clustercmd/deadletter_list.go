@@ -197,18 +197,22 @@ func defineDeadLetterShow(flags *flag.FlagSet) func(context.Context, *tool) erro
 }
 
 // tracedFailures returns the failed attempts of the command line's consumer group in a message's trace.
-func (t *tool) tracedFailures(ctx context.Context, topic, id string) (events []adminclient.TraceEvent) {
+func (t *tool) tracedFailures(ctx context.Context, topic, id string) []adminclient.TraceEvent {
+	var trace adminclient.Trace
 	brokers, err := t.client.TopicBrokers(ctx, topic)
 	if err == nil {
-		events, err = t.client.Trace(ctx, brokers, adminclient.KeyQuery{
+		trace, err = t.client.Trace(ctx, brokers, adminclient.KeyQuery{
 			Topic: topic, Key: id, Type: adminclient.ByKey, End: math.MaxInt64, Limit: maxTraceReads,
 		})
 	}
 	if rc := adminclient.Code(err); rc != code.TopicNotExist && rc != code.NoMessage {
 		t.noteUnknown("the traces", err)
 	}
+	for _, gap := range trace.Gaps {
+		t.Remarkf("warning: %s", find.DescribeGap(gap))
+	}
 	_, withoutNamespace, _ := strings.Cut(t.operand, "%") // Java's consumers trace their group in this form.
-	return slices.DeleteFunc(events, func(e adminclient.TraceEvent) bool {
+	return slices.DeleteFunc(trace.Events, func(e adminclient.TraceEvent) bool {
 		isOwn := e.Group == t.operand || e.Group == cmp.Or(withoutNamespace, t.operand)
 		return !isOwn || e.Failure == ""
 	})

@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -215,6 +216,20 @@ func TestShowSaysWhatIsInForce(t *testing.T) {
 		d.mqadmin("updateSubGroup -g g --keep -s false -b " + d.groups["b"].Addr)
 		d.expect("consumer show g", 0, "orderly listener", "maxReconsumeTimes",
 			"consumeEnable is true on a, false on b")
+	})
+}
+
+func TestMqadminSaysThatATraceIsCutShort(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s, a, _ := startTwoGroups(t)
+		for i := range 3 {
+			h := testcluster.Send("Both", 0, message.PropKeys, "id", message.PropUniqueKey, fmt.Sprint(i))
+			s.OK(a, code.SendMessage, h, []byte("SubAfter\x01request\x01id\x011\x01true"))
+		}
+		const words = "a lists only its newest trace messages"
+		s.adminShows("queryMsgTraceById -t Both -i id -c 2", words)
+		whole := s.adminShows("queryMsgTraceById -t Both -i id", "success")
+		check.Equal(t, whole, strings.Contains(whole, words), false)
 	})
 }
 

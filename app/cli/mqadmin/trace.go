@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/find"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
@@ -40,14 +41,17 @@ func queryMsgTraceByID(t *tool) (err error) {
 	if err != nil {
 		return err
 	}
-	events, err := t.client.Trace(t.ctx, brokers, q)
+	trace, err := t.client.Trace(t.ctx, brokers, q)
+	for _, gap := range trace.Gaps {
+		t.warnf("%s; -e gives those up to an earlier time", find.DescribeGap(gap))
+	}
 	isAnswered := err == nil || adminclient.Code(err) == code.NoMessage
-	if len(events) == 0 && isAnswered {
+	if len(trace.Events) == 0 && isAnswered {
 		t.warnf("%s has no trace of the message %s", q.Topic, q.Key)
 		return nil
 	}
 	consumed := map[string][]adminclient.TraceEvent{}
-	for _, e := range events {
+	for _, e := range trace.Events {
 		switch e.Kind {
 		case adminclient.TraceSent:
 			t.printTrace("Pub", "#ProducerGroup", "#SendTime", e)

@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/remoting"
@@ -39,6 +40,7 @@ func (x *StoreHandlers) QueryByKey(r *remoting.Request, h *header.QueryMessageRe
 		return code.New(code.InvalidParameter, "indexType is K, U or T, not %.20q", h.IndexType)
 	}
 	var records [][]byte
+	var cutShort bool
 	if !x.Duplicates.IsDuplicate(r, h.Topic, h.Key, h.MaxNum, h.BeginTimestamp, h.EndTimestamp) {
 		q := inspect.KeyQuery{Topic: h.Topic, Key: h.Key, BeginMs: h.BeginTimestamp, EndMs: h.EndTimestamp}
 		q.ByTag = h.IndexType == "T"
@@ -46,7 +48,7 @@ func (x *StoreHandlers) QueryByKey(r *remoting.Request, h *header.QueryMessageRe
 		if !h.UniqueKeyQuery.Or(false) {
 			q.Limit = h.MaxNum
 		}
-		if records, err = x.Inspect.FindByKey(q); err != nil {
+		if records, cutShort, err = x.Inspect.FindByKey(q); err != nil {
 			return err
 		}
 	}
@@ -56,6 +58,9 @@ func (x *StoreHandlers) QueryByKey(r *remoting.Request, h *header.QueryMessageRe
 		return nil
 	}
 	response.IndexLastUpdateTimestamp, response.IndexLastUpdatePhyoffset = x.Index.LastUpdate()
+	if cutShort {
+		return r.OK(rocketmq.WithFields(&response, adminext.CutShortField, "true"), slices.Concat(records...))
+	}
 	return r.OK(&response, slices.Concat(records...))
 }
 

@@ -30,25 +30,26 @@ type KeyQuery struct {
 	MayRead func(message.Props) bool
 }
 
-// FindByKey returns the newest matching records, oldest first. It returns an error if cold storage
-// as a whole is unavailable, and otherwise only if it has found none. The index holds only hashes
-// and seconds, so each record is checked against the query.
-func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
+// FindByKey returns the newest matching records, oldest first, and whether a limit has ended the
+// search. It returns an error if cold storage as a whole is unavailable, and otherwise only if it has
+// found none. The index holds only hashes and seconds, so each record is checked against the query.
+func (s *Service) FindByKey(q KeyQuery) (records [][]byte, cutShort bool, err error) {
 	if s.Index == nil {
-		return nil, nil
+		return nil, false, nil
 	}
 	cfg := s.Config()
 	if q.Limit <= 0 {
 		q.Limit = cfg.DefaultQueryMaxNum
 	}
 	limit := int(min(q.Limit, cfg.MaxMsgsNumBatch))
-	size := 0
+	var size, reads int
 	var readErr, damage error
 	indexed := q.Topic
 	if q.ByTag {
 		indexed += rocketmq.TagIndexSuffix
 	}
 	err = s.Store.QueryKey(indexed, q.Key, maxQueryReads, q.BeginMs, q.EndMs, func(phy int64) bool {
+		reads++
 		var v message.View
 		var found bool
 		found, readErr = s.Journal.ReadMessage(phy, true, &v)
@@ -68,10 +69,11 @@ func (s *Service) FindByKey(q KeyQuery) (records [][]byte, err error) {
 		return len(records) < limit
 	})
 	if len(records) == 0 || readErr != nil || errors.Is(cold.IgnoreBadObject(err), store.ErrColdUnavailable) {
-		return nil, errors.Join(readErr, err, damage)
+		return nil, false, errors.Join(readErr, err, damage)
 	}
 	slices.Reverse(records)
-	return records, nil
+	cutShort = len(records) >= limit || size > MaxQueryBytes || reads >= maxQueryReads
+	return records, cutShort, nil
 }
 
 func (q *KeyQuery) matches(v *message.View) bool {
