@@ -44,7 +44,7 @@ func (s *Store) WalkKeys(q keywalk.Query, visit func(keywalk.Step) bool) error {
 	incomplete := s.reindexer.incomplete.Load()
 	err := s.walkKeys(q, visit)
 	if errors.Is(err, index.ErrDamaged) {
-		s.reindexer.metDamage.Send()
+		s.reindexer.recheck.Send()
 	}
 	if incomplete || s.reindexer.incomplete.Load() {
 		return errors.Join(err, errReindexing)

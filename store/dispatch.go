@@ -126,6 +126,22 @@ func (t *topicEntry) putKeys(keys *index.Index, at int64, v *message.View, props
 	}
 }
 
+// hasKeys reports whether putKeys adds any key of a record.
+func (t *topicEntry) hasKeys(v *message.View) bool {
+	var original message.View
+	if t.name == copies.Topic && copies.Original(v.Body(), &original) && hasOwnKeys(&original) {
+		return true
+	}
+	return hasOwnKeys(v)
+}
+
+func hasOwnKeys(v *message.View) bool {
+	props := units.PropsOf(v.Properties())
+	found := props.Unique != nil || props.Tags != nil
+	message.EachKey(props.Keys, func([]byte) { found = true })
+	return found
+}
+
 // queued returns the topic of a message that has a queue offset, and otherwise nil. The topic may
 // have been deleted since. The index takes its keys all the same, because it may be restored.
 func (s *Store) queued(v *message.View) *topicEntry {

@@ -77,6 +77,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 	s.java.WarnOfLosses()
 	s.retention.Open(retention.Deps{
 		Dir: s.dir, Log: &s.tracked, Folders: s.folders, Pins: s.Pins, Derived: &s.derived, Cold: &s.cold,
+		Fetched: s.reindexer.recheck,
 	})
 	return s, nil
 }
@@ -120,7 +121,7 @@ func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store
 		Indexing: cfg.Index, Replicated: cfg.Replicated, SyncFlush: cfg.SyncFlush,
 	}
 	s.setLive(cfg)
-	s.reindexer = reindexer{store: s, metDamage: lifecycle.NewSignal()}
+	s.reindexer = reindexer{store: s, recheck: lifecycle.NewSignal()}
 	s.gate = s.alone
 	s.waiters.limit = int64(cmp.Or(cfg.MaxWaiters, 1<<20))
 	s.delay.policy.Replicated = cfg.Replicated
@@ -236,7 +237,7 @@ func (s *Store) openParts(skipIndex bool) (err error) {
 	if !skipIndex {
 		keys = new(s.cfg.index())
 		keys.ListFile = s.Dir("castor.index")
-		keys.OnDrop = s.reindexer.metDamage.Send
+		keys.OnDrop = s.reindexer.recheck.Send
 	}
 	err = s.derived.Open(s.cfg.stateFile(), s.cfg.QueueFile, keys)
 	s.Queues, s.Index, s.State = s.derived.Queues, s.derived.Index, s.derived.State

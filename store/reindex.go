@@ -20,6 +20,7 @@ import (
 // A damaged key index is rebuilt while the store serves. The index takes keys only in log order, so
 // dispatch leaves them out meanwhile. The rebuild puts them under the lock of dispatch, a piece at a
 // time, and hands back when it has caught up. After a crash, the start goes on where the index ends.
+// For the same reason, segments that were fetched in front of the index make it be rebuilt as a whole.
 
 const (
 	indexCheckPeriod = 24 * time.Hour
@@ -37,15 +38,21 @@ var errReindexing = errors.New("the key index is being rebuilt, so this query ma
 type reindexer struct {
 	store      *Store
 	incomplete atomic.Bool      // The index lacks keys until rebuild has caught up.
-	metDamage  lifecycle.Signal // A query has met damage, or the index has dropped keys.
+	recheck    lifecycle.Signal // A query has met damage, keys were dropped, or segments were fetched.
 }
 
-// run checks the index at the start, once a day, and after a query has met damage or keys were dropped.
+// run checks the index at the start, once a day, and on recheck.
 func (r *reindexer) run(ctx context.Context) error {
 	s := r.store
 	daily := s.clk.NewTicker(indexCheckPeriod)
 	defer daily.Stop()
-	needsRebuild := func() bool { return r.incomplete.Load() || s.Index.Dropped() > 0 || !r.verify(ctx) }
+	needsRebuild := func() bool {
+		if r.lacksFetchedKeys(ctx) {
+			s.Index.Condemn()
+			return true
+		}
+		return r.incomplete.Load() || s.Index.Dropped() > 0 || !r.verify(ctx)
+	}
 	for {
 		again := s.tracked.Suspended.Load()
 		if !again && s.live.Load().index && needsRebuild() {
@@ -65,9 +72,36 @@ func (r *reindexer) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-daily.C:
-		case <-r.metDamage:
+		case <-r.recheck:
 		}
 	}
+}
+
+// lacksFetchedKeys reports whether a fetched record with a key lies before the first one of the index.
+func (r *reindexer) lacksFetchedKeys(ctx context.Context) (lacks bool) {
+	s := r.store
+	first, _ := s.Index.Range()
+	end := min(first, s.cold.FetchedBelow(), s.Dispatched())
+	var records []byte
+	for at := s.Log.Min(); at < end && !lacks && ctx.Err() == nil; at = max(at, s.Log.Min()) {
+		records, at, _ = s.repairs.ReadAroundDamage(records[:0], at, end) // A lost record has no keys.
+		s.exclusive(func() {
+			var v message.View
+			for rest := records; !lacks && v.Parse(rest) == nil; rest = rest[v.Size():] {
+				t := r.indexedTopic(&v)
+				lacks = t != nil && t.hasKeys(&v)
+			}
+		})
+	}
+	return lacks
+}
+
+// indexedTopic returns the topic of a record whose keys belong in the index, or nil. The caller holds advancing.
+func (r *reindexer) indexedTopic(v *message.View) *topicEntry {
+	if string(v.Topic()) == state.Topic {
+		return nil
+	}
+	return r.store.queued(v)
 }
 
 // verify reports whether the index is intact. It goes on where the check of an earlier process has stopped.
@@ -136,10 +170,7 @@ func (r *reindexer) rebuild(ctx context.Context) error {
 func (r *reindexer) putPiece(records []byte, from, to int64) (caughtUp bool) {
 	s := r.store
 	put := func(at int64, v *message.View) error {
-		if string(v.Topic()) == state.Topic {
-			return nil
-		}
-		if t := s.queued(v); t != nil {
+		if t := r.indexedTopic(v); t != nil {
 			props := units.PropsOf(v.Properties())
 			t.putKeys(s.Index, at, v, &props)
 		}

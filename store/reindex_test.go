@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/index"
@@ -147,6 +149,85 @@ func TestKeysThatTheDiskRefusedAreIndexedAgain(t *testing.T) {
 				check.Equal(t, name+", it finds "+m.key, s.hasKey(m.topic, m.key, m.entry.Phy), true)
 			}
 			check.Equal(t, "keys that count as missing", s.Index.Dropped(), 0)
+		})
+	}
+}
+
+func TestTheIndexRecoversFromAFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(t.TempDir(), false)
+		cfg.IndexSlots = 16
+		cfg.IndexItems = 3 // A file fills a chunk of memory.
+		cfg.FlushInterval = time.Hour
+		var failsOnce atomic.Bool
+		fsys := vfs.Faulty(vfs.NewMem(clock.Real{}), func(op vfs.Op, path string, _, _ int64) error {
+			if op == vfs.OpSyncData && strings.Contains(path, "/index/") && failsOnce.Swap(false) {
+				return syscall.EIO
+			}
+			return nil
+		})
+		s := openStore(t, cfg, fsys)
+		defer func() { s.stop() }()
+		time.Sleep(time.Second) // The check of the start passes.
+		var acked []stored
+		put := func() {
+			key := fmt.Sprint("k", len(acked))
+			acked = append(acked, stored{"T", 0, key, *s.put("T", 0, key, 10)})
+		}
+		put()
+		failsOnce.Store(true)
+		_, err := s.Index.Flush(true)
+		check.Equal(t, "the sync fails", errors.Is(err, syscall.EIO), true)
+		for s.Index.Dropped() == 0 {
+			put()
+		}
+		time.Sleep(indexCheckPause)
+		put()
+		findsAll := func(when string) {
+			for _, m := range slices.Concat(acked[:3], acked[len(acked)-3:]) {
+				check.Equal(t, when+", it finds "+m.key, s.hasKey(m.topic, m.key, m.entry.Phy), true)
+			}
+		}
+		findsAll("while it runs")
+		s.stop()
+		s = openStore(t, cfg, fsys)
+		findsAll("after a restart")
+	})
+}
+
+func TestFetchedSegmentsAreIndexed(t *testing.T) {
+	for name, restarts := range map[string]bool{"while it runs": false, "after a restart": true} {
+		synctest.Test(t, func(t *testing.T) {
+			g, _ := newExpiringGroup(t)
+			g.loseSegments(2, func(disk *vfs.Mem) error { return disk.RemoveAll("/store/index") })
+			r := g.replica
+			runReindexer := func() (stop func()) {
+				tasks := lifecycle.New(t.Context())
+				tasks.Go("key index", r.reindexer.run)
+				time.Sleep(2 * indexCheckPause)
+				return func() { noErrors(t, tasks.Stop()) }
+			}
+			stop := runReindexer()
+			if restarts {
+				stop()
+			}
+			g.connectPeer()
+			noErrors(t, r.retention.Fetch(t.Context()))
+			check.Equal(t, "the start of the log", r.Log.Min(), 0)
+			if restarts {
+				noErrors(t, r.Close())
+				r.open(t, &g.confirm)
+				stop = runReindexer()
+			}
+			defer stop()
+			time.Sleep(2 * indexCheckPause)
+			for i, record := range g.log {
+				if key := fmt.Sprint("k", i); !r.hasKey(record.topic, key, record.phy) {
+					t.Fatalf("%s, the key %s is not found", name, key)
+				}
+			}
+			time.Sleep(indexCheckPeriod)
+			check.Equal(t, "rebuilds", r.Stats().Rebuilds.Load(), 1)
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"go.uber.org/zap"
 )
@@ -15,7 +16,7 @@ const ioSize = 64 << 10
 // Flush moves the entries that wait in memory to the files. With sync it makes everything durable that was indexed before the
 // call and makes the files complete: slots, then headers. It returns the log offset up to which the index is durable, that of the
 // last call with sync; the log is to be put again from there, or from Indexed after Open, when the broker was killed. After an
-// error the rest waits for the next call, except after a failed sync: then no call succeeds until the index is opened again.
+// error the rest waits for the next call, except after a failed sync: then no call succeeds until DropDamaged or Open.
 // Put goes on meanwhile.
 func (x *Index) Flush(sync bool) (durable int64, err error) {
 	x.io.Lock()
@@ -216,6 +217,7 @@ func (x *Index) writeHeader(f *file, hdr header) error {
 func (x *Index) sync(f *file) error {
 	if err := f.disk.SyncData(); err != nil {
 		x.poison = fmt.Errorf("key index: sync %s: %w", f.path, err)
+		x.faults = append(x.faults, fault{f.number(), math.MaxInt64})
 		return x.poison
 	}
 	return nil

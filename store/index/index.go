@@ -93,7 +93,7 @@ type Index struct {
 
 	io       sync.Mutex // serializes all that writes files; never taken by Query
 	durable  int64      // log offset up to which a Flush has made everything durable
-	poison   error      // a sync has failed: what is on disk is unknown, so nothing more is written
+	poison   error      // a sync has failed: what is on disk is unknown, so nothing is written until DropDamaged
 	failing  bool       // The last flush has failed, so link does not try again for every batch.
 	reported int64      // drops that are in the logger's output
 	buf      []byte     // of the I/O under way

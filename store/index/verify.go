@@ -241,8 +241,17 @@ func (x *Index) copyLiveSlots(f *file, at int, dst []int32) bool {
 	return f.slots != nil && copy(dst, f.slots[at:]) > 0
 }
 
-// DropDamaged removes the oldest file that Verify has found fault with, and all later ones. It returns
-// the log offset, at least logMin, from which keys must be put again. Nobody may call Put meanwhile.
+// Condemn makes DropDamaged remove all files. Keys are taken only in log order, so that is the only
+// way to add those of records before the first one.
+func (x *Index) Condemn() {
+	x.io.Lock()
+	defer x.io.Unlock()
+	x.faults = append(x.faults, fault{0, math.MaxInt64})
+}
+
+// DropDamaged removes the oldest file that Verify has found fault with or whose sync has failed, and
+// all later ones. It returns the log offset, at least logMin, from which keys must be put again.
+// Nobody may call Put meanwhile.
 func (x *Index) DropDamaged(logMin int64) (from int64, err error) {
 	x.io.Lock()
 	oldest := int64(math.MaxInt64)
@@ -258,6 +267,8 @@ func (x *Index) DropDamaged(logMin int64) (from int64, err error) {
 	}
 	if err == nil {
 		x.faults = nil
+		x.poison = nil // A file whose sync has failed was among the faults.
+		x.failing = false
 		err = x.fs.SyncDir(x.cfg.Dir)
 		x.saveList()
 	}

@@ -29,6 +29,8 @@ const (
 	// unitsFile holds progress.QueuesFrom in a store without cold storage, while that is below the
 	// start of the log. Its loss only makes the units be restored again.
 	unitsFile = "castor.units"
+	// fetchedFile holds FetchedBelow, in the form of unitsFile. Its loss only leaves keys out of the index.
+	fetchedFile = "castor.fetched"
 	// fetchBytes is how much of a segment is asked for at a time.
 	fetchBytes = 4 << 20
 	// peerTimeout bounds the read of one record from another replica.
@@ -99,7 +101,20 @@ func (t *Tier) FetchSegment(ctx context.Context) error {
 	if _, err := t.Repairs.FromPeer(ctx, base, 1); err != nil {
 		return err
 	}
+	if end := base + t.Log.SegmentSize(); end > t.FetchedBelow() {
+		if err := t.FS.WriteFileAtomic(t.Path(fetchedFile), encodeOffset(end)); err != nil {
+			return fmt.Errorf("note that the commit log gets a segment from another replica: %w", err)
+		}
+	}
 	return t.Log.Prepend(base, func(w io.Writer) error { return t.fetch(ctx, base, w) })
+}
+
+// FetchedBelow returns the log offset below which segments may have been fetched, or 0. Dispatch has
+// not seen those, so the key index may lack them.
+func (t *Tier) FetchedBelow() int64 {
+	text, _ := t.ReadFile(fetchedFile) // An error leaves no offset to decode.
+	below, _ := decodeOffset(text)
+	return below
 }
 
 // FetchUnits restores the units of the newest lacking segment that has none, and does not keep the
@@ -175,24 +190,33 @@ func (t *Tier) FollowExpiry() error {
 	return t.saveUnitsFileLocked(t.progress.QueuesFrom)
 }
 
-func encodeUnitsFile(from int64) []byte {
-	text := fmt.Append(nil, from)
+func encodeOffset(offset int64) []byte {
+	text := fmt.Append(nil, offset)
 	return fmt.Appendf(text, " %08x\n", crc32.ChecksumIEEE(text))
 }
 
+// decodeOffset returns 0 and false for a damaged text.
+func decodeOffset(text []byte) (offset int64, intact bool) {
+	_, _ = fmt.Sscan(string(text), &offset) // The comparison fails after an error.
+	if !bytes.Equal(text, encodeOffset(offset)) {
+		return 0, false
+	}
+	return offset, true
+}
+
 // loadUnitsFile returns the offset from which the queues are complete.
-func (t *Tier) loadUnitsFile() (from int64) {
+func (t *Tier) loadUnitsFile() int64 {
 	if !t.HasFile(unitsFile) {
 		return t.Log.Min()
 	}
-	text, _ := t.ReadFile(unitsFile) // The comparison fails after either error.
-	_, _ = fmt.Sscan(string(text), &from)
-	if !bytes.Equal(text, encodeUnitsFile(from)) {
+	text, _ := t.ReadFile(unitsFile) // An error leaves no offset to decode.
+	from, intact := decodeOffset(text)
+	if !intact {
 		t.Logger.Warn(t.Path(unitsFile) +
 			" is damaged; the oldest consume queue entries are restored from other replicas")
 		from = t.Log.Min()
 	}
-	t.unitsSaved = encodeUnitsFile(from)
+	t.unitsSaved = encodeOffset(from)
 	return min(from, t.Log.Min())
 }
 
@@ -201,7 +225,7 @@ func (t *Tier) loadUnitsFile() (from int64) {
 func (t *Tier) saveUnitsFileLocked(from int64) (err error) {
 	var text []byte
 	if from < t.Log.Min() && !t.everUsed() {
-		text = encodeUnitsFile(from)
+		text = encodeOffset(from)
 	}
 	switch {
 	case bytes.Equal(text, t.unitsSaved):

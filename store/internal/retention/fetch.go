@@ -44,6 +44,12 @@ func (c *Cleaner) RunFetch(ctx context.Context) error {
 // Fetch gets the lacking segments from other replicas, newest first. Of those for which there is no
 // room, it gets the missing queue units. Calls must not overlap.
 func (c *Cleaner) Fetch(ctx context.Context) error {
+	start := c.Log.Min()
+	defer func() {
+		if c.Log.Min() < start {
+			c.Fetched.Send()
+		}
+	}()
 	for c.Cold.Lacks(c.Log.Min()-1) && c.Log.Replayed() && c.Distrusted() == nil {
 		c.learnTimes(ctx)
 		var err error

@@ -44,6 +44,8 @@ type Deps struct {
 	Pins    *pins.Board
 	Derived *derived.Files
 	Cold    *coldtier.Tier
+	// Fetched is sent when a run of fetches has added segments to the log.
+	Fetched lifecycle.Signal
 }
 
 // Cleaner runs the retention of one log. It is safe for concurrent use after Open.

@@ -73,7 +73,7 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_store_rebuilds_total", Type: counter,
-		Help:    "Damaged parts of consume queues and of the key index that were rebuilt from the log.",
+		Help:    "Damaged or missing parts of consume queues and of the key index that were rebuilt from the log.",
 		Collect: func(s *scrape) { s.add(float64(s.Store.Stats().Rebuilds.Load())) },
 	},
 	{
