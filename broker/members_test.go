@@ -400,9 +400,9 @@ func TestLockMaxLiveTime(t *testing.T) {
 	})
 }
 
-func TestStrictModeGrantsNoLockThatIsNotReplicated(t *testing.T) {
+func TestNoLockIsGrantedThatIsNotReplicated(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := startTrio(t, map[string]string{"lockInStrictMode": "true"})
+		g := startTrio(t, nil)
 		g.master.client.ok(code.UpdateAndCreateTopic, newTopic("t", 2), nil)
 		check.Equal(t, "with replicas", len(g.master.client.lockInG("c", 0)), 1)
 		g.follower.stop()

@@ -175,7 +175,7 @@ type Consuming struct {
 	// How long an order lock lasts without a renewal, in ms. Clients renew every 20 s, and rely on a grant for 30 s.
 	LockMaxLiveTime int64 `conf:"lockMaxLiveTime" default:"60000" min:"1000" max:"3600000" unit:"ms" apply:"hot" scope:"group"`
 	// Grant no order lock on an acting master, or on a master that has too few replicas in sync.
-	LockInStrictMode bool `conf:"lockInStrictMode" default:"false" apply:"hot" scope:"group"`
+	LockInStrictMode bool `conf:"lockInStrictMode" default:"true" apply:"hot" scope:"group"`
 	// Let CONSUME_FROM_LAST_OFFSET start a new consumer group at the end of each queue, even if its
 	// messages are recent.
 	StartNewGroupsAtEnd bool `conf:"startNewGroupsAtEnd" default:"false" apply:"hot" scope:"group"`

@@ -110,11 +110,10 @@ func (t *timeline) mayBeEarlyLocked(b workload.Breach, jumped bool) bool {
 func (t *timeline) excuseOldValueLocked(b workload.Breach) workload.Exemption {
 	read := b.Witness
 	isQuery := read.Succeeded() && b.Setting != "lock" && len(b.Grants) > 0
-	mayBeKeptAside := b.Setting == "offset" || b.Setting == "lock"
 	switch {
 	case isQuery && !t.afterEndLocked(read) && t.masterDuringLocked(read.Span) != read.Addr:
 		return workload.StaleRead
-	case mayBeKeptAside && slices.ContainsFunc(b.Grants, t.inOutageLocked):
+	case b.Setting == "offset" && slices.ContainsFunc(b.Grants, t.inOutageLocked):
 		return workload.KeptAside
 	}
 	return ""

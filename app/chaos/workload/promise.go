@@ -44,7 +44,7 @@ const (
 	Reported   Exemption = "A message whose last copy is damaged or missing is given up, and the broker reports it."
 	Missed     Exemption = "A message that a consumer group misses is reported until an operator dismisses it."
 	Expired    Exemption = "Retention deletes messages whether or not they were consumed."
-	KeptAside  Exemption = "Offsets, locks, invisible times and acknowledgements of pops are not replicated " +
+	KeptAside  Exemption = "Offsets, invisible times and acknowledgements of pops are not replicated " +
 		"while a broker serves consumers without enough replicas or without its master."
 	StaleRead Exemption = "A replica other than the current master can answer a query with an older value."
 	Forwarded Exemption = "A send that Castor repeats can be stored twice while the broker group has a replica of " +

@@ -60,7 +60,7 @@ func (f *fixture) pop(b *dev.Server, n int32, invisible time.Duration) (texts []
 
 func TestProgressBelowMinimumSurvives(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := startFixed(t, 3, nil)
+		f := startLenient(t, 3, nil)
 		f.mustAdmin("updateSubGroup -g c -b " + f.AwaitMaster(""))
 		survivor, killed, sent := f.outage(true)
 		f.awaitAside(survivor)
@@ -101,7 +101,7 @@ func TestProgressBelowMinimumSurvives(t *testing.T) {
 
 func TestMessagesDueBelowMinimumArriveOnce(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := startFixed(t, 3, map[string]string{"messageDelayLevel": "5s"})
+		f := startLenient(t, 3, map[string]string{"messageDelayLevel": "5s"})
 		master, others := f.roles()
 		f.makeTopic(master.Addr, "T")
 		schedule := func(text, key, value string) {
@@ -147,7 +147,7 @@ func TestMessagesDueBelowMinimumArriveOnce(t *testing.T) {
 
 func TestEmptyReplicaJoinsMasterBelowMinimum(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := startFixed(t, 3, map[string]string{
+		f := startLenient(t, 3, map[string]string{
 			"mappedFileSizeCommitLog": "262144", "fileReservedTime": "0", "diskMaxUsedSpaceRatio": "100",
 			"diskSpaceCleanForciblyRatio": "100", "diskSpaceWarningLevelRatio": "100",
 		})
@@ -183,7 +183,7 @@ func TestEmptyReplicaJoinsMasterBelowMinimum(t *testing.T) {
 // One of a pair is elected again after election.Grace. One of three would wait for another.
 func TestMasterRestartsBelowMinimum(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := startFixed(t, 2, map[string]string{"minInSyncReplicas": "2"})
+		f := startLenient(t, 2, map[string]string{"minInSyncReplicas": "2"})
 		f.mustAdmin("updateSubGroup -g c -b " + f.AwaitMaster(""))
 		survivor, killed, sent := f.outage(true)
 		f.awaitAside(survivor)
@@ -213,7 +213,7 @@ func TestMasterRestartsBelowMinimum(t *testing.T) {
 
 func TestMasterBelowMinimumNeedsControllersForLocks(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := startFixed(t, 3, nil)
+		f := startLenient(t, 3, nil)
 		survivor, _, _ := f.outage(true)
 		f.awaitAside(survivor)
 		for _, m := range f.Quorum {
@@ -224,4 +224,9 @@ func TestMasterBelowMinimumNeedsControllersForLocks(t *testing.T) {
 		})
 		check.NoError(t, f.Context().Err())
 	})
+}
+
+// startLenient is startFixed with brokers that grant locks below the minimum too.
+func startLenient(t *testing.T, n int, keys map[string]string) *fixture {
+	return startFixed(t, n, testcluster.Merge(keys, map[string]string{"lockInStrictMode": "false"}))
 }

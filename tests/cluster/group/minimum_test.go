@@ -96,7 +96,7 @@ func TestPairContinuesWithOneCopy(t *testing.T) {
 
 func TestBelowMinimumServesOnlyConsumers(t *testing.T) {
 	forEachSurvivor(t, func(t *testing.T, masterSurvives bool) {
-		f := start(t, withMetrics)
+		f := start(t, testcluster.Merge(withMetrics, map[string]string{"lockInStrictMode": "false"}))
 		survivor, killed, sent := f.outage(masterSurvives)
 		addr := survivor.Addr
 		wantRefusal := func() {
@@ -134,7 +134,7 @@ func TestBelowMinimumServesOnlyConsumers(t *testing.T) {
 // The restart moves the lock into the part of the log that the master cannot confirm.
 func TestLockInTheUnconfirmedLogIsKept(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := startBrokers(t, 2, map[string]string{"minInSyncReplicas": "2"})
+		f := startBrokers(t, 2, map[string]string{"minInSyncReplicas": "2", "lockInStrictMode": "false"})
 		master, _, _ := f.outage(true)
 		f.until("a consumer gets the lock", func() bool { return f.tryLock(master.Addr, "one") })
 		f.Kill(master)

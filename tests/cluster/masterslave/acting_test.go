@@ -71,7 +71,9 @@ func (n *node) awaitHandBack() {
 
 func TestDueMessagesEscapeAndTheMasterTakesOver(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		c := newCluster(t, keys{"enableSlaveActingMaster": "true", "enableRemoteEscape": "true"})
+		c := newCluster(t, keys{
+			"enableSlaveActingMaster": "true", "enableRemoteEscape": "true", "lockInStrictMode": "false",
+		})
 		other := c.broker("b", "ASYNC_MASTER", 0, nil)
 		other.create()
 		master, slave := actingPair(c)
@@ -133,9 +135,22 @@ func TestMessagesThatCannotEscapeReachTheNextMaster(t *testing.T) {
 	}
 }
 
+func TestActingMasterGrantsNoLock(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		_, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
+		reply := slave.call(code.LockBatchMQ, &header.LockBatchMqRequest{}, fastjson.Marshal(&body.LockBatchRequestBody{
+			ConsumerGroup: group, ClientID: "one", MqSet: []body.MessageQueue{{Topic: topic, BrokerName: "a"}},
+		}))
+		if err := reply.Err(); !strings.Contains(fmt.Sprint(err), "lockInStrictMode") {
+			t.Errorf("want a refusal that names the key, got %v", err)
+		}
+	})
+}
+
 func TestLateProgressDoesNotUndoTheMasters(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		master, slave := actingPair(newCluster(t, keys{"enableSlaveActingMaster": "true"}))
+		c := newCluster(t, keys{"enableSlaveActingMaster": "true", "lockInStrictMode": "false"})
+		master, slave := actingPair(c)
 		slave.awaitStatus("escapeWaitingMessages", "4")
 		slave.locks("one")
 		slave.kill()

@@ -23,7 +23,7 @@ func (s *sim) excuse(b workload.Breach) workload.Exemption {
 		return s.excuseMissingLocked(b)
 	case is(workload.NotEarly, workload.Hidden) && slices.ContainsFunc(s.clockSteps, b.Span.Overlaps):
 		return workload.ClockStep
-	case (leases || b.Setting == "offset" || b.Setting == "lock") && slices.ContainsFunc(b.Grants, s.keptAsideLocked):
+	case (leases || b.Setting == "offset") && slices.ContainsFunc(b.Grants, s.keptAsideLocked):
 		return workload.KeptAside
 	case b.Setting != "" && b.Setting != "lock" && len(b.Grants) > 0 && !s.currentLocked(b.Witness):
 		return workload.StaleRead
