@@ -50,12 +50,13 @@ const (
 	objectIsChecked     guarantee = "a segment stays while its object is missing"
 	coldIsReadable      guarantee = "messages in cold storage are readable"
 	unreadIsKept        guarantee = "an unread message of a kept topic outlives its segment"
+	owedIsSpared        guarantee = "a lack of space deletes no message that is owed"
 )
 
 var (
 	retentionGuarantees = []guarantee{
 		loadIsNotRefused, retentionGoesOn, smallReplicaFollows, damageIsRepaired,
-		deletionReleases, objectIsChecked, coldIsReadable, unreadIsKept,
+		deletionReleases, objectIsChecked, coldIsReadable, unreadIsKept, owedIsSpared,
 	}
 	tableRows = []guarantee{processesCrash, oneSurvives, allLosePower, allLoseDisks}
 )

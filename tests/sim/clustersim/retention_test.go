@@ -24,6 +24,7 @@ type retention struct {
 	disks        []int64 // It holds the size of each replica's disk.
 	maxUsedRatio int     // It is diskMaxUsedSpaceRatio.
 	cold         bool
+	spares       bool // cleanFileForciblyEnable has its default, so a lack of space deletes nothing that is owed.
 
 	// timerPercent is the part of the largest disk that the producer of long timers asks for. It gets
 	// less if the broker refuses.
@@ -69,12 +70,16 @@ func drawRetention(rng *rand.Rand, t topology) topology {
 		r.slips = rng.IntN(3)
 		r.crowded = size/segmentSize%3 == 0
 	}
+	r.spares = size/segmentSize%4 < 2
 	t.retention = r
 	return t
 }
 
 func (r *retention) addKeys(keys map[string]string) {
 	keys["cleanFileForciblyEnable"], keys["diskMaxUsedSpaceRatio"] = "true", fmt.Sprint(r.maxUsedRatio)
+	if r.spares {
+		delete(keys, "cleanFileForciblyEnable")
+	}
 	keys["cleanResourceInterval"] = fmt.Sprint(retentionInterval.Milliseconds())
 	if r.cold {
 		keys["coldStorePath"], keys["coldStoreCacheSize"] = "/bucket", fmt.Sprint(1<<20)

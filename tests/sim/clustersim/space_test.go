@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 )
@@ -121,6 +122,7 @@ func (s *sim) checkRetained(replicas []*server) {
 	if s.retention.keptLag > 0 && s.countOutlived() > 0 {
 		s.locked(func() { s.exerciseLocked(unreadIsKept) })
 	}
+	s.checkSpared()
 	for _, b := range replicas {
 		queue := adminclient.Broker{Name: groupName, Addr: b.addr}.Queue(deletedTopic, 0)
 		end, err := s.operator.admin.MaxOffset(context.Background(), queue)
@@ -134,4 +136,16 @@ func (s *sim) checkRetained(replicas []*server) {
 			}
 		})
 	}
+}
+
+// checkSpared requires that no consumer group has missed a message for lack of space. A slip lets
+// messages expire by age, and a damaged one may be given up with its segment.
+func (s *sim) checkSpared() {
+	master := s.master()
+	if r := s.retention; !r.spares || r.slips > 0 || r.flips > 0 || r.cold || master == nil {
+		return
+	}
+	misses, err := s.operator.admin.Missed(context.Background(), master.addr, adminext.MissQuery{})
+	misses = slices.DeleteFunc(misses, func(m adminext.Miss) bool { return m.Reason != adminext.Retention })
+	s.locked(func() { s.expectLocked(owedIsSpared, err == nil && len(misses) == 0, "missed: %+v (%v)", misses, err) })
 }
