@@ -184,6 +184,7 @@ func TestLostSummaryHealsWhileTheExpiredQueuesAreIntact(t *testing.T) {
 	defer s.stop()
 	check.NoError(t, s.Ill())
 	check.Equal(t, "the next offset", s.put("Idle", 0, "k", 10).QueueOffset, 5)
+	check.Equal(t, "nothing vouches for it", s.EndsInDoubt(), true)
 }
 
 func TestJoiningReplicaIsNotDistrustedForTheOffsetsOfItsSnapshot(t *testing.T) {
@@ -203,7 +204,7 @@ func TestJoiningReplicaIsNotDistrustedForTheOffsetsOfItsSnapshot(t *testing.T) {
 	check.NoError(t, r.Integrity.Distrusted())
 }
 
-func TestQueueThatEndsBeforeAnOffsetInTheStateIsDistrusted(t *testing.T) {
+func TestQueueThatEndsBeforeAnOffsetInTheStateContinuesThere(t *testing.T) {
 	t.Parallel()
 	zero := func(dir string) error {
 		return os.WriteFile(filepath.Join(dir, "0/00000000000000000000"), make([]byte, 1000), 0o644)
@@ -214,19 +215,16 @@ func TestQueueThatEndsBeforeAnOffsetInTheStateIsDistrusted(t *testing.T) {
 			dir := filepath.Join(cfg.Root, "consumequeue/Idle")
 			check.NoError(t, harm(dir))
 			cfg.Replicated = replicated
-			for range 2 { // The first attempt has not hidden the loss.
-				s, err := Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())
-				check.Equal(t, "it starts", err == nil, replicated)
-				if err == nil {
-					err = errors.Join(s.Ill(), s.Close())
-				}
-				text := fmt.Sprint(err)
+			for i := 0; replicated && i < 2; i++ { // The first attempt has not hidden the loss.
+				s := check.Must(Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop()))
+				text := fmt.Sprint(errors.Join(s.Ill(), s.Close()))
 				check.Equal(t, text, strings.Contains(text, dir) && strings.Contains(text, layout.Remedy), true)
 			}
 			cfg.Replicated = false
-			for _, cfg.AcceptLoss = range []bool{true, false} {
+			for _, cfg.AcceptLoss = range []bool{replicated, false} {
 				s := openStore(t, cfg, vfs.Unsynced{})
-				check.Equal(t, "the end after the loss is accepted", s.Queues.Get("Idle", 0).Max(), 5)
+				check.Equal(t, "the end", s.Queues.Get("Idle", 0).Max(), 5)
+				check.Equal(t, "it is in doubt", s.EndsInDoubt(), true)
 				s.kill()
 			}
 		})

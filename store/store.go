@@ -299,11 +299,20 @@ func (s *Store) Torn() bool { return s.checkpoint.Written.Load().Torn }
 // LostPower reports whether this replica may lack what it had written and not synced. That holds until Mended.
 func (s *Store) LostPower() bool { return s.checkpoint.Written.Load().LostPower }
 
+// EndsInDoubt reports whether a start or an accepted loss may have moved the end of a queue back. That holds
+// until Mended.
+func (s *Store) EndsInDoubt() bool { return s.derived.EndsInDoubt() }
+
 // Disown notes, durably, that nobody may rely on what this store has acknowledged: Torn until the controllers know.
 func (s *Store) Disown() error { return s.derived.Amend(func(c *checkpoint.Record) { c.Torn = true }) }
 
 // Mended notes, durably, that nobody relies any more on what this store may lack.
 func (s *Store) Mended() error {
+	if s.EndsInDoubt() {
+		if err := s.derived.EndDoubt(); err != nil {
+			return err
+		}
+	}
 	if !s.Torn() && !s.LostPower() {
 		return nil
 	}

@@ -19,13 +19,25 @@ import (
 // own list of these ends.
 //
 // So a start without the summary takes the end from the queue's file, but counts it as lost if no
-// queue is left, or if the state has a higher offset for that queue, such as a consumer's. The
-// store is then distrusted. If the operator accepts the loss, the queue continues at the highest
-// such offset.
+// queue is left, or if the state has a higher offset for that queue, such as a consumer's. A replica
+// is then distrusted, because its queues must end where its master's do. A broker without replicas
+// continues the queue at the highest such offset. Its consumers may be further still, so it has
+// its ends marked as after a loss.
 
-// uncheckedFile exists from a start without the summary until CheckQueueEnds has passed. The replay writes a
-// new summary, which would otherwise hide the loss from the next start.
-const uncheckedFile = "castor.unchecked"
+const (
+	// uncheckedFile exists from a start without the summary until CheckQueueEnds has passed. The replay writes a
+	// new summary, which would otherwise hide the loss from the next start.
+	uncheckedFile = "castor.unchecked"
+	// doubtFile exists while EndsInDoubt.
+	doubtFile = "castor.doubt"
+)
+
+// EndsInDoubt reports whether a queue may end before an offset that a consumer has received. That holds
+// over restarts, until EndDoubt.
+func (d *Files) EndsInDoubt() bool { return d.HasFile(doubtFile) }
+
+// EndDoubt notes that the log has a mark of the loss, or that a master vouches for the queues.
+func (d *Files) EndDoubt() error { return d.RemoveFile(doubtFile) }
 
 // noteUncheckedQueueEnds notes that no summary vouches for the ends of expired queues. It distrusts
 // the store at once if no queue is left.
@@ -49,15 +61,21 @@ func (d *Files) noteUncheckedQueueEnds(summary queue.SummaryFile) error {
 	return layout.IgnoreNoSpace(d.ReserveFS().WriteFileAtomic(d.Path(uncheckedFile), nil))
 }
 
-// CheckQueueEnds follows the replay. If the summary was lost, it distrusts a store in which an expired queue
-// ends before an offset that the state has for it. If that loss is accepted, the queue continues there.
+// CheckQueueEnds follows the replay. If the summary was lost, it distrusts a replica in which an expired queue
+// ends before an offset that the state has for it. Otherwise, or if that loss is accepted, the queue continues there.
 func (d *Files) CheckQueueEnds() error {
+	isAloneWithoutProof := d.endsUnchecked && !d.Replicated
+	if d.AcceptLoss || isAloneWithoutProof { // A message that is given up may be the last of its queue.
+		if err := layout.IgnoreNoSpace(d.ReserveFS().WriteFileAtomic(d.Path(doubtFile), nil)); err != nil {
+			return err
+		}
+	}
 	if !d.endsUnchecked || d.Log.Joining() { // The state of a joining replica is ahead of its queues.
 		return nil
 	}
 	for _, w := range d.rowsWithQueueOffsets() {
 		end, short := d.EndsBefore(w)
-		if !short {
+		if !short || !d.Replicated {
 			continue
 		}
 		cause := fmt.Errorf("the queue ends at offset %d, but state.db shows that it had reached %d, "+
