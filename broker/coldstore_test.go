@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -168,6 +170,22 @@ func TestDelayedMessageKeepsItsTimeWhenItsColdUnitIsDamaged(t *testing.T) {
 	b.equal("early messages", delivered("Later"), int64(0))
 	b.skip(30 * time.Minute)
 	b.until("both messages arrive", func() bool { return delivered("Later") == 2 })
+}
+
+func TestRecordLeftOutOfColdStorageIsReportedAfterARestart(t *testing.T) {
+	t.Parallel()
+	b := startColdStoreBroker(t, "coldStorePath", t.TempDir())
+	b.fill(0, "spoiled")
+	path := b.store.Log.Segments()[0].Path
+	at := bytes.Index(check.Must(os.ReadFile(path)), []byte("spoiled"))
+	segment := check.Must(os.OpenFile(path, os.O_WRONLY, 0))
+	check.Must(segment.WriteAt([]byte("x"), int64(at)))
+	check.NoError(t, segment.Close())
+	b.awaitColdOnly(b.sealSegment())
+	b.until("the loss is logged", func() bool { return len(b.account.Missed(adminext.MissQuery{})) == 1 })
+	b.stop()
+	b.start()
+	b.equal("the alerts", b.client.conditions(), "CastorMessageGivenUp")
 }
 
 func TestColdStoreRetention(t *testing.T) {

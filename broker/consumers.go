@@ -15,11 +15,13 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
 )
 
 func (b *Broker) createConsumerServices() {
 	skips := &account.Service{
 		Tables: b.store.State, Journal: b.journal, Meta: b.meta, Clock: b.clk, Log: b.log, Keeper: lateUnread{b},
+		UncleanEpoch: func() int32 { return b.ha.Status().Role.UncleanEpoch },
 	}
 	b.journal.OnGiveUp(skips.GiveUp)
 	b.journal.Register("account", skips)
@@ -37,7 +39,8 @@ func (b *Broker) createConsumerServices() {
 			return role.Rule.Copies != 1 && len(role.SyncStateSet) < role.Replicas
 		},
 		FollowsLoss: b.followsLoss, LossIsMarked: b.lossIsMarked,
-		FirstKept: lateUnread{b}.FirstKept,
+		ReportLoss: func() []state.Change { return skips.ReportUnclean(b.isTorn(), b.store.Log.Appended()) },
+		FirstKept:  lateUnread{b}.FirstKept,
 	})
 	b.journal.Register("offsets", b.offsets)
 	b.sessions.OnBroadcast(b.offsets.RecordExpired)
@@ -93,11 +96,13 @@ func (b *Broker) createConsumerServices() {
 	})
 }
 
-// followsLoss reports whether consumers may have received messages that this master's log lacks. Without
-// controllers, no election judges a torn store.
+// isTorn reports whether this log may lack acknowledged records, and no election has judged that.
+func (b *Broker) isTorn() bool { return b.conf.Load().FixedRoles() && b.store.Torn() }
+
+// followsLoss reports whether consumers may have received messages that this master's log lacks.
 func (b *Broker) followsLoss() bool {
-	isTorn := b.conf.Load().FixedRoles() && b.store.Torn()
-	return isTorn || b.isRestored.Load() || b.ha.Status().FollowsLoss(b.store.Log)
+	endsInDoubt := b.conf.Load().FixedRoles() && b.store.EndsInDoubt()
+	return b.isTorn() || endsInDoubt || b.isRestored.Load() || b.ha.Status().FollowsLoss(b.store.Log)
 }
 
 func (b *Broker) lossIsMarked() error {
@@ -112,7 +117,8 @@ func (b *Broker) lossIsMarked() error {
 // broker may grant the same ones.
 func (b *Broker) checkLockGrant() error {
 	if c := b.conf.Load(); c.LockInStrictMode && b.journal.Forked() {
-		return code.New(code.SystemError, "lockInStrictMode is set, and %s cannot replicate a lock now", c.BrokerName)
+		return code.New(code.SystemError,
+			"%s has too few replicas to grant a lock that holds after a failover (lockInStrictMode)", c.BrokerName)
 	}
 	return nil
 }

@@ -193,6 +193,7 @@ func (b *Broker) createServices() error {
 		Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
 		InForce:        b.retentionInForce,
 		LongestReserve: b.longestReserve, Away: b.replicasAway, Removals: b.store.Removals,
+		GiveUpRecord: func(phy int64) { b.account.Service.GiveUp(phy) },
 	})
 	b.journal.Register("cold storage", b.archive)
 	b.coldCheck = &archive.Checker{

@@ -99,6 +99,8 @@ type Group struct {
 	// LossEpoch is the last epoch whose election may have lost confirmed records, either because
 	// an operator accepted that or because no member had them any more.
 	LossEpoch int32 `json:",omitempty"`
+	// UncleanEpoch is the last epoch whose election may have done so without an operator's acceptance.
+	UncleanEpoch int32 `json:",omitempty"`
 }
 
 // MasterAddr is the address of the master, or empty.

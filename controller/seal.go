@@ -63,7 +63,7 @@ func (g *Group) members() []int64 { return sorted(slices.Concat(g.SyncStateSet, 
 func (g *Group) membership() election.Membership {
 	m := election.Membership{
 		Group: g.ID, Epoch: g.MasterEpoch, SetEpoch: g.SyncStateSetEpoch, Master: g.Master,
-		Members: map[int64]string{}, Rule: g.Rule, LossEpoch: g.LossEpoch,
+		Members: map[int64]string{}, Rule: g.Rule, LossEpoch: g.LossEpoch, UncleanEpoch: g.UncleanEpoch,
 	}
 	for _, id := range g.members() {
 		m.Members[id] = g.Replicas[id].Addr
@@ -234,6 +234,9 @@ func (c *promotion) apply(s *State) Result {
 	}
 	if c.Lossy {
 		g.LossEpoch = g.MasterEpoch
+	}
+	if e.Basis.unclean() && !e.Accepted {
+		g.UncleanEpoch = g.MasterEpoch
 	}
 	g.ID = cmp.Or(c.Group, g.ID, g.Replicas[c.Master].Store)
 	g.Master = c.Master

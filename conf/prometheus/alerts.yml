@@ -139,11 +139,11 @@ groups:
           description: "Read the reasons of the elections in the console, and repair the host or the network that they name. `castor bundle` collects the logs."
 
       - alert: CastorUncleanElection
-        expr: max by (cluster, broker_set) (rocketmq_controller_unclean_elections) > 0
+        expr: rocketmq_go_unclean_log > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.broker_set }} may have lost acknowledged messages in an election of the last hour."
-          description: "Let the producers check their sends from just before the election, whose time the console shows. `castor find KEY` says whether a message is stored."
+          summary: "{{ $labels.node_id }} may have lost acknowledged messages in an unclean start or election."
+          description: "Let the producers check their sends from before the time that `castor missed list` shows. `castor find KEY` says whether a message is stored. Then run `castor missed dismiss -all`, which dismisses all missed messages."
 
   - name: castor-storage
     rules:
@@ -238,12 +238,10 @@ groups:
           description: "Restore the broker's access to the bucket. `castor doctor -address ADDRESS` says what fails."
 
       - alert: CastorColdStorageDamage
-        expr: >-
-          increase(rocketmq_go_cold_store_reuploads_total[1h]) > 0
-          or delta(rocketmq_go_cold_store_given_up_bytes[1h]) > 0
+        expr: increase(rocketmq_go_cold_store_reuploads_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log."
+          summary: "{{ $labels.instance }} has replaced a bad object. See its log."
           description: "Find the cause in the broker's log. `castor bundle` collects the logs. The alert ends after an hour."
 
       - alert: CastorColdRetentionDiffers

@@ -151,7 +151,7 @@ func (m *Membership) check() error {
 				count, len(m.Members))
 		}
 	}
-	return checkEpochs(m.Epoch, m.LossEpoch)
+	return checkEpochs(m.Epoch, m.LossEpoch, m.UncleanEpoch)
 }
 
 // checkEpochs refuses epochs that cannot be raised.

@@ -64,6 +64,9 @@ type Membership struct {
 	// LossEpoch is the last epoch that may have begun without some confirmed records. A replica
 	// whose log ends in an earlier epoch may drop confirmed records to follow the master.
 	LossEpoch int32 `json:",omitempty"`
+	// UncleanEpoch is the last epoch whose election was unclean, although no operator had accepted a loss. It
+	// allows nothing. The masters mark the queues for it, and report it.
+	UncleanEpoch int32 `json:",omitempty"`
 }
 
 // Compare orders two records of one group by age.

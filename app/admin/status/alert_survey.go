@@ -164,9 +164,6 @@ func (s *survey) findInControllers(f *findings) {
 			if n := q.countElections(name, g, s.now); float64(n) > alertrule.Named(adminext.FrequentElections).Limit {
 				f.add(adminext.FrequentElections, name, "", float64(n))
 			}
-			if adminext.CountUnclean(q.elections, name, s.now.UnixMilli()) > 0 {
-				f.add(adminext.UncleanElection, name, "", 0)
-			}
 		}
 	}
 }
@@ -263,7 +260,7 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bo
 	for _, c := range b.alerts.Conditions {
 		switch c.Name {
 		case adminext.GroupRefusesSends: // Every replica but the master reports it.
-		case adminext.SingleCopy, adminext.ReplicaSlow, adminext.SiteBehind:
+		case adminext.SingleCopy, adminext.ReplicaSlow, adminext.SiteBehind, adminext.UncleanElection:
 			if !isDrainedReplica(group, c.Detail) {
 				f.add(c.Name, b.Name, c.Detail, c.Value)
 			}

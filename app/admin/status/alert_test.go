@@ -163,15 +163,6 @@ func elections(n int32, oldest time.Duration) func(*watched) {
 	}
 }
 
-func uncleanElection(group string, age time.Duration, accepted bool) func(*watched) {
-	return func(w *watched) {
-		w.elections = []adminext.Election{{
-			Group: group, MasterEpoch: w.set.MasterEpoch, TimeMs: time.Now().Add(-age).UnixMilli(),
-			Unclean: true, Planned: true, Accepted: accepted,
-		}}
-	}
-}
-
 func departs(d routeext.Departure) func(*watched) {
 	return func(w *watched) { w.health.Departed = []routeext.Departure{d} }
 }
@@ -214,10 +205,7 @@ var scenarios = []scenario{
 	{elections(5, 14*time.Minute), "", false},
 	{func(w *watched) { elections(6, 0)(w); w.set.MasterEpoch, w.elections[1].MasterEpoch = 6, 1 }, "", false},
 	{elections(6, 16*time.Minute), "", false},
-	{uncleanElection("g", 59*time.Minute, false), "UncleanElection g", false},
-	{uncleanElection("g", 61*time.Minute, false), "", false},
-	{uncleanElection("g", 0, true), "", false},
-	{uncleanElection("other", 0, false), "", false},
+	fromMaster(adminext.UncleanElection, "", "", 1, "g", false),
 	{func(w *watched) { w.says("b2", adminext.GroupRefusesSends, "", "", 0) }, "", false},
 	{func(w *watched) { w.info["b2"]["commitLogDiskRatio"] = "0.85" }, "DiskAlmostFull b2|commitlog|85%", false},
 	fromMaster(adminext.GroupRefusesSends, "", "", 0, "g", true),

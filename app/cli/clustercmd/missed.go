@@ -101,7 +101,7 @@ func defineMissedList(flags *flag.FlagSet) func(context.Context, *tool) error {
 			at := asTime(m.TimeMs, zone)
 			list = append(list,
 				missInfo{m.Group, m.Topic, m.Broker, m.QueueID, m.Begin, m.End - 1, m.Count, m.Reason, at})
-			rows.add(m.Group, m.Topic, m.Broker, asText(m.QueueID), fmt.Sprint(m.Begin, "-", m.End-1), asText(m.Count),
+			rows.add(m.Group, m.Topic, m.Broker, asText(m.QueueID), fmt.Sprint(m.Begin, "-", m.End-1), m.CountText(),
 				string(m.Reason), at)
 		}
 		return t.printResult(*asJSON, list, func() string { return rows.withAdvice(advice) })
@@ -110,7 +110,7 @@ func defineMissedList(flags *flag.FlagSet) func(context.Context, *tool) error {
 
 func defineMissedDismiss(flags *flag.FlagSet) func(context.Context, *tool) error {
 	topic := missedTopicFlag(flags)
-	all := flags.Bool("all", false, "all consumer groups, and the damaged records that belong to none")
+	all := flags.Bool("all", false, "all consumer groups, and the damaged or lost records that belong to none")
 	action := newActionFlags(flags)
 	return func(ctx context.Context, t *tool) error {
 		if t.operand == "" && !*all {
@@ -125,9 +125,13 @@ func defineMissedDismiss(flags *flag.FlagSet) func(context.Context, *tool) error
 		if len(list) == 0 && !*action.dryRun {
 			return t.nothingToDo("no missed message is listed")
 		}
+		rest := " of " + plain(cmp.Or(t.operand, "all consumer groups"))
+		if slices.ContainsFunc(list, func(m adminclient.BrokerMiss) bool { return m.Reason == adminext.Unclean }) {
+			rest += ", and the report of an unclean start or election"
+		}
 		return t.act(ctx, action, bulkAction{
 			verb: "dismiss", past: "Dismissed", noun: "missed message", total: adminclient.CountMissed(list),
-			rest: " of " + plain(cmp.Or(t.operand, "all consumer groups")) + ".",
+			rest: rest + ".",
 			run: func(progress func(int64)) error {
 				q := adminext.MissQuery{Group: t.operand, Topic: *topic}
 				done, err := adminclient.AskMisses(ctx, r.Masters(), q, t.client.DismissMissed)

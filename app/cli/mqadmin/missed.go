@@ -25,7 +25,7 @@ func missedCommands() []command {
 		run:     dismissMissedMessages, json: true,
 		options: []option{
 			opt("g", "group", kindName, "consumer group"), topic,
-			addedFlag("all", "instead of -g: all consumer groups, and the damaged records that belong to none"),
+			addedFlag("all", "instead of -g: all consumer groups, and the damaged or lost records that belong to none"),
 		},
 	}}
 }
@@ -114,7 +114,7 @@ func (t *tool) printMisses(list []adminclient.BrokerMiss, footer func()) {
 	tb := t.table("%-20v  %-24v  %-24v  %-6v  %-12v  %-12v  %-10v  %-13v  %v",
 		"#Broker", "#Group", "#Topic", "#Queue", "#First Offset", "#Last Offset", "#Count", "#Reason", "#Time")
 	for _, m := range list {
-		tb.add(m.Broker, m.Group, m.Topic, m.QueueID, m.Begin, m.End-1, m.Count, string(m.Reason),
+		tb.add(m.Broker, m.Group, m.Topic, m.QueueID, m.Begin, m.End-1, m.CountText(), string(m.Reason),
 			t.formatTime(m.TimeMs, layoutSeconds, "N/A"))
 	}
 	tb.end(footer)

@@ -1,5 +1,7 @@
 package adminext
 
+import "strconv"
+
 // The further reasons for which a group passes a message without consuming it. See also Reset and
 // StartedLater.
 const (
@@ -9,6 +11,8 @@ const (
 	MemberFilter Reason = "member-filter" // Another member of the group would have taken it.
 	Seek         Reason = "seek"          // A client has set the offset past it.
 	NoRetries    Reason = "no-retries"    // It has failed, and its group has no retry queues.
+	// Unclean is the reason of a Miss of EveryGroup without a Count. A start or an election may have lost the log's end.
+	Unclean Reason = "unclean"
 	// MaybeSkipped is the reason of an Unknown state, in a range of which the group has skipped a part.
 	MaybeSkipped Reason = "maybe-skipped"
 )
@@ -19,7 +23,7 @@ func (r Reason) Missed() bool {
 	return r == Reset || r == Retention || r == RemovedQueue || r == Damaged || r == MemberFilter
 }
 
-// EveryGroup is the Group of the Miss that holds damaged records. Its offsets are those of the log.
+// EveryGroup is the Group of the Miss that holds damaged or lost records. Its offsets are those of the log.
 const EveryGroup = "*"
 
 // MissQuery is the body of GET_MISSED and DISMISS_MISSED. An empty name selects all.
@@ -44,6 +48,14 @@ type Miss struct {
 	Reason  Reason `json:"reason"`
 	// TimeMs is when the group's offset passed the last of them, or 0 if it has not yet.
 	TimeMs int64 `json:"timeMs"`
+}
+
+// CountText returns Count for people.
+func (m Miss) CountText() string {
+	if m.Reason == Unclean {
+		return "unknown"
+	}
+	return strconv.FormatInt(m.Count, 10)
 }
 
 // MayBeStored reports whether the messages were skipped in a queue, rather than lost.

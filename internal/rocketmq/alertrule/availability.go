@@ -242,12 +242,14 @@ var availability = []Rule{
 	{
 		Name:     adminext.UncleanElection,
 		Severity: Critical,
-		Expr:     `max by (cluster, broker_set) (rocketmq_controller_unclean_elections) > 0`,
-		Summary:  "{{ $labels.broker_set }} may have lost acknowledged messages in an election of the last hour.",
-		Format:   "%s may have lost acknowledged messages in an election of the last hour.",
-		Meaning: "In the last hour, a broker group got a master that may lack the newest acknowledged messages, " +
-			"for example after all its replicas lost power.",
-		Remedy: "Let the producers check their sends from just before the election, whose time the console " +
-			"shows. `castor find KEY` says whether a message is stored.",
+		Expr:     `$gauge > $limit`,
+		Gauge:    "rocketmq_go_unclean_log",
+		Summary:  "{{ $labels.node_id }} may have lost acknowledged messages in an unclean start or election.",
+		Format:   "%s may have lost acknowledged messages in an unclean start or election.",
+		Meaning: "A broker group got a master that may lack the newest acknowledged messages, " +
+			"for example after a power cut under `ASYNC_FLUSH`.",
+		Remedy: "Let the producers check their sends from before the time that `castor missed list` shows. " +
+			"`castor find KEY` says whether a message is stored. Then run `castor missed dismiss -all`, " +
+			"which dismisses all missed messages.",
 	},
 }

@@ -178,14 +178,12 @@ var storage = []Rule{
 	{
 		Name:     adminext.ColdStorageDamage,
 		Severity: Warning,
-		Expr: `
-			increase(rocketmq_go_cold_store_reuploads_total[1h]) > 0
-			or delta(rocketmq_go_cold_store_given_up_bytes[1h]) > 0`,
-		Summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log.",
-		Format:  "%s has replaced a bad object or given up damaged records in the last hour.",
-		Causes:  []string{adminext.ColdObjectLost},
-		Meaning: "Cold storage had damage in the last hour.",
-		Remedy:  "Find the cause in the broker's log. `castor bundle` collects the logs. The alert ends after an hour.",
+		Expr:     `increase(rocketmq_go_cold_store_reuploads_total[1h]) > 0`,
+		Summary:  "{{ $labels.instance }} has replaced a bad object. See its log.",
+		Format:   "%s has replaced a bad object in the last hour.",
+		Causes:   []string{adminext.ColdObjectLost},
+		Meaning:  "A bad object in cold storage was replaced in the last hour. No message is lost.",
+		Remedy:   "Find the cause in the broker's log. `castor bundle` collects the logs. The alert ends after an hour.",
 	},
 	{
 		Name:     adminext.ColdRetentionDiffers,

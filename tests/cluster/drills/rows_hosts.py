@@ -77,7 +77,7 @@ def all_hosts_lose_power(site: Site) -> None:
     finding = site.finding("CastorUncleanElection")
     site.shop.works()
     check("Orders" in finding.run("castor find", KEY=f"order-{last}"), "the last order was not found")
-    site.pass_time(61)
+    finding.run("castor missed dismiss -all")
 
 
 @drill("CastorControllersHaveNoLeader", "no controller leader reports the broker group", rescue=True)

@@ -56,6 +56,38 @@ func TestAcceptingALoss(t *testing.T) {
 	})
 }
 
+func TestUncleanElectionIsReportedUntilItIsDismissed(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := startFixed(t, 3, withMetrics)
+		master, others := f.roles()
+		behind, ahead := others[0], others[1]
+		f.put(master, "kept")
+		f.Crash(behind)
+		f.put(master, "lost")
+		f.Crash(master, ahead)
+		f.Restart(behind)
+		for _, addr := range f.Controllers {
+			f.mustAdmin("updateControllerConfig -a " + addr + " -k enableElectUncleanMaster -v true")
+		}
+		f.awaitOutput("status", "may have lost acknowledged messages")
+		f.Wipe(master, ahead)
+		f.Restart(master, ahead)
+		f.AwaitInSync(3)
+		restartAll := func() {
+			for _, s := range slices.Concat(f.Quorum, f.Brokers) {
+				f.Crash(s)
+				f.Restart(s)
+				f.AwaitInSync(3)
+			}
+		}
+		restartAll()
+		f.awaitOutput("status", "may have lost acknowledged messages")
+		f.mustAdmin("dismissMissedMessages --all")
+		restartAll()
+		f.wantGauge(behind, "rocketmq_go_unclean_log", "0")
+	})
+}
+
 func TestRevivingTheQuorum(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := startFixed(t, 3, nil)

@@ -89,6 +89,9 @@ func (r *Reporter) Missed(s Selection) []adminext.Miss { return r.missed(s, r.cu
 func (r *Reporter) MissedAmong(all Positions) []adminext.Miss { return r.missed(Selection{}, all) }
 
 func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
+	if miss, isOpen := r.Service.Unclean(); isOpen && selects(s, everyGroup) {
+		list = append(list, miss)
+	}
 	all := r.skipSets(s)
 	for k, skip := range r.expired(each) {
 		all[k] = r.withExpired(k, all[k], skip)
@@ -139,6 +142,10 @@ func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 		keys[k] = nil
 	}
 	err := b.Commit(term, func(e *Entry) {
+		if miss, isOpen := b.Unclean(); isOpen && selects(s, everyGroup) {
+			list = append(list, miss)
+			e.dismissUnclean()
+		}
 		if sub, _ := b.Tables.Subscription(s.Group, s.Topic); sub.Separate && !b.Journal.Forked() {
 			sub.Separate = false // The next heartbeat of a subscriber takes that back.
 			e.Add(state.SubscriptionPut(s.Group, s.Topic, sub))

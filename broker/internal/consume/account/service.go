@@ -11,6 +11,7 @@
 //	service.go    reading and writing skip sets
 //	report.go  what groups have missed, and its dismissal
 //	lost.go    messages that were given up before they reached a queue
+//	unclean.go  the end of the log that a start or an election may have lost
 package account
 
 import (
@@ -43,6 +44,8 @@ type Service struct {
 	Meta    *meta.Catalog
 	Clock   clock.Clock
 	Log     *zap.Logger
+	// UncleanEpoch returns the epoch of the last unclean election, or 0. It may be nil.
+	UncleanEpoch func() int32
 	// Keeper returns what is logged before an operator moves offsets in a topic. It is package unread, or nil.
 	Keeper interface {
 		BeforeSkip(topic string) []state.Change

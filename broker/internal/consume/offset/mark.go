@@ -51,6 +51,11 @@ func (s *Service) markLoss(records *journal.Records) {
 	if !lossMark.Has(s.Tables, Key{}) {
 		records.Add(lossMark.Put(Key{}, s.CommitLog.Appended()))
 	}
+	if s.ReportLoss != nil {
+		for _, change := range s.ReportLoss() {
+			records.Add(change)
+		}
+	}
 	s.Log.Warn("the log may lack messages that consumers have received; those that are past its end are sent back",
 		zap.Int64("offset", s.CommitLog.Appended()))
 }

@@ -62,6 +62,8 @@ type Deps struct {
 	Alone func() bool
 	// FollowsLoss reports whether the master's log may have lost records since its last message. It may be nil.
 	FollowsLoss func() bool
+	// ReportLoss returns the changes that report such a loss. They are logged with its mark. It may be nil.
+	ReportLoss func() []state.Change
 	// LossIsMarked is called, perhaps many times, once the synced log records such a loss. It may be nil.
 	LossIsMarked func() error
 	// LacksReplica reports whether a replica is out of sync, in a group that loses messages only if an operator accepts

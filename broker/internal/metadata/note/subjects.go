@@ -1,4 +1,4 @@
-// Package note gives types to the kinds of state that released formats store as text, in rows
+// Package note gives types to the kinds of state that the formats store as text, in rows
 // of the filter table. Nothing else knows their names, their encodings or their place in that table.
 //
 // The table of subjects is closed. New state gets its own state.Kind, as subscriptions have.
@@ -22,6 +22,7 @@ const (
 	Ages                       // The ages of the log, for compaction.
 	Loss                       // The log offset of a recent loss.
 	SentBack                   // The consumers that were sent back from outdated offsets.
+	Unclean                    // The report of an unclean start or election.
 )
 
 // lifetime says which deletion removes a note. It decides under which names the note is stored.
@@ -51,4 +52,5 @@ var subjects = [...]struct {
 	Ages:        {"ages", false, asJSON, withStore},
 	Loss:        {"loss", false, asJSON, withStore},
 	SentBack:    {"sent", true, asJSON, withTopicOrGroup},
+	Unclean:     {"unclean", false, asJSON, withStore},
 }

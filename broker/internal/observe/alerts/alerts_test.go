@@ -167,10 +167,6 @@ var cases = []struct {
 	{firing: values{"cold_store_read_failures_total": 1}, window: 2 * time.Minute, want: "ColdStorageFailing 0"},
 	{firing: values{"cold_store_unchecked_objects": 3}, wait: 10 * time.Minute, want: "ColdStorageUnchecked 3"},
 	{firing: values{"cold_store_reuploads_total": 1}, window: time.Hour, want: "ColdStorageDamage 0"},
-	{
-		quiet:  values{"cold_store_given_up_bytes": 7}, // They were given up before this process began.
-		firing: values{"cold_store_given_up_bytes": 8}, window: time.Hour, want: "ColdStorageDamage 0",
-	},
 	{firing: values{"cold_store_backlog_bytes": 5}, wait: 15 * time.Minute, want: "ColdStorageBehind 5"},
 	{firing: values{"send_to_dlq_messages_total G T false": 2}, window: 10 * time.Minute, want: "DeadLetters G 2"},
 	{

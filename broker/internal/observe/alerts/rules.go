@@ -53,9 +53,7 @@ var findersOverTime = map[string]finder{
 		return above(v.series(metric), 0)
 	},
 	adminext.ColdStorageDamage: func(v *view, _ alertrule.Rule) []condition {
-		reuploads := sum(v.increase("rocketmq_go_cold_store_reuploads_total", time.Hour))
-		givenUp := sum(v.delta("rocketmq_go_cold_store_given_up_bytes", time.Hour))
-		return when(reuploads > 0 || givenUp > 0)
+		return when(sum(v.increase("rocketmq_go_cold_store_reuploads_total", time.Hour)) > 0)
 	},
 	adminext.SlowSends: slowSends,
 	adminext.FilterFails: func(v *view, _ alertrule.Rule) []condition {

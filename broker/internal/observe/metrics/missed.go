@@ -25,6 +25,14 @@ var missedSection = section{metrics: []Metric{
 		Collect: func(s *scrape) { s.add(float64(s.Account.Service.GivenUp())) },
 	},
 	{
+		Name: "rocketmq_go_unclean_log", Type: gauge,
+		Help: "1 after a start or an election that may have lost acknowledged messages, until an operator dismisses it.",
+		Collect: func(s *scrape) {
+			_, isOpen := s.Account.Service.Unclean()
+			s.addBool(isOpen)
+		},
+	},
+	{
 		Name: "rocketmq_go_consumer_unreadable_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},
 		Help: "Messages that a consumer group has not consumed, in queues beyond the read queues of their topic. " +
 			"The consumer group is empty for those that none is owed and none has read.",

@@ -20,20 +20,27 @@ var errMessageFound = errors.New("a message follows the loss")
 
 // LossOffset returns where the log goes on after the last accepted loss or revival.
 func (s Status) LossOffset() (offset int64, found bool) {
-	if !s.Role.FollowsLoss(0) {
+	return s.firstOffsetAfter(s.Role.FollowsLoss)
+}
+
+// firstOffsetAfter returns the start of the first epoch that does not precede some event, if that has happened.
+func (s Status) firstOffsetAfter(precedes func(epoch int32) bool) (offset int64, found bool) {
+	if !precedes(0) {
 		return 0, false
 	}
 	for _, e := range s.Epochs {
-		if !s.Role.FollowsLoss(e.Epoch) {
+		if !precedes(e.Epoch) {
 			return e.Start, true
 		}
 	}
 	return 0, false
 }
 
-// FollowsLoss reports whether a master's log has no message since a loss was accepted, or a site revived.
+// FollowsLoss reports whether a master's log has no message since an unclean election, an accepted loss or a revival.
 func (s Status) FollowsLoss(log *commitlog.Log) bool {
-	from, found := s.LossOffset()
+	from, found := s.firstOffsetAfter(func(epoch int32) bool {
+		return s.Role.FollowsLoss(epoch) || epoch < s.Role.UncleanEpoch
+	})
 	if !found || from < log.Min() || log.End()-from > maxLossScan {
 		return false
 	}

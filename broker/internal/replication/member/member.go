@@ -346,6 +346,7 @@ func (m *Member) altered(ctx context.Context, r *remoting.Reply, want Role) (Rol
 			return Role{}, fmt.Errorf("%w: %w", ErrUnknown, err)
 		}
 		role.Rule, role.LossEpoch = want.Rule, want.LossEpoch
+		role.UncleanEpoch = want.UncleanEpoch
 		m.offer(role)
 		return role, nil
 	case code.ControllerFencedMasterEpoch, code.ControllerInvalidMaster:

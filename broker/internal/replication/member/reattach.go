@@ -89,6 +89,7 @@ func (m *Member) loadRole() Role {
 	}
 	role.Rule = r.Rule
 	role.LossEpoch = r.LossEpoch
+	role.UncleanEpoch = r.UncleanEpoch
 	if !r.Rule.IsZero() {
 		// This tells the master that the role comes from a disk, which may be an old copy. The master
 		// then has all other members prove again that its epoch goes on.

@@ -20,8 +20,9 @@ type Role struct {
 	Replicas     int // that are registered; 0 if the controllers have not said
 
 	// Rule is zero in a group that elects by heartbeats, and before the group's first election.
-	Rule      election.Rule `json:",omitzero"`
-	LossEpoch int32         `json:",omitempty"` // See election.Membership.
+	Rule         election.Rule `json:",omitzero"`
+	LossEpoch    int32         `json:",omitempty"` // See election.Membership.
+	UncleanEpoch int32         `json:",omitempty"` // See election.Membership.
 }
 
 // newRole returns a role in its normal form, or says why there can be no such role.

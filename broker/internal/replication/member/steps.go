@@ -225,6 +225,7 @@ func (m *Member) present(ctx context.Context) (Role, *election.Membership, error
 	}
 	if group != nil {
 		role.Rule, role.LossEpoch = group.Rule, group.LossEpoch
+		role.UncleanEpoch = group.UncleanEpoch
 	}
 	logged := m.replica.Vitals().Epoch
 	if forgotten := role.contradicts(before) || role.Epoch < logged; m.odd.Swap(forgotten) != forgotten && forgotten {

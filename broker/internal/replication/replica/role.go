@@ -23,8 +23,9 @@ type Role struct {
 	Replicas     int // The number of registered replicas; 0 if unknown.
 
 	// Rule is zero in a group that elects by heartbeats, and before the group's first election.
-	Rule      election.Rule `json:",omitzero"`
-	LossEpoch int32         `json:",omitempty"` // See election.Membership.
+	Rule         election.Rule `json:",omitzero"`
+	LossEpoch    int32         `json:",omitempty"` // See election.Membership.
+	UncleanEpoch int32         `json:",omitempty"` // See election.Membership.
 }
 
 // resumed reports whether the role was read from the disk and not confirmed by the controllers.

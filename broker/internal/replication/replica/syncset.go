@@ -134,7 +134,7 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	lives := leader.Lives(want)
 	proposal := Role{
 		Epoch: leader.Epoch, SetEpoch: setEpoch, SyncStateSet: want, Rule: leader.proposedRule,
-		LossEpoch: n.role.LossEpoch,
+		LossEpoch: n.role.LossEpoch, UncleanEpoch: n.role.UncleanEpoch,
 	}
 	if invariant.Enabled && want != nil && !leader.rule.IsZero() {
 		invariant.Check(slices.Contains(want, leader.Self), "master %d proposes the set %v", leader.Self, want)

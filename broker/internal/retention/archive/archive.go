@@ -70,6 +70,8 @@ type Service struct {
 	Replicated func() bool
 	// Away returns the number of replicas that have not said lately where their logs begin.
 	Away func() int
+	// GiveUpRecord reports the loss of the record at a log offset, until an operator dismisses it.
+	GiveUpRecord func(phy int64)
 	// WriteConfig changes this broker's configuration and its file.
 	WriteConfig func(properties []byte) (conf.Outcome, error)
 
@@ -174,6 +176,9 @@ func (s *Service) TakeOver() error {
 func (s *Service) commit(t *journal.Term, op cold.Op) error {
 	if t == nil || s.Journal.Writable() != t {
 		return brokerapi.ErrNotMaster
+	}
+	for _, hole := range op.Holes {
+		s.GiveUpRecord(hole.Base)
 	}
 	if err := t.Commit(state.ColdOp(op.Encode())); err != nil {
 		return err

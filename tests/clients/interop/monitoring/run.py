@@ -174,7 +174,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorReplicaSlow": {'rocketmq_go_replica_slow{replica="2"}': "1+0x20"},
         "CastorSiteBehind": {'rocketmq_go_site_behind_seconds{site="west"}': "0+60x20"},
         "CastorFrequentElections": {"rocketmq_controller_master_epoch": "1+1x20"},
-        "CastorUncleanElection": {"rocketmq_controller_unclean_elections": "0+0x10 1+0x10"},
+        "CastorUncleanElection": {"rocketmq_go_unclean_log": "0+0x10 1+0x10"},
         "CastorDiskAlmostFull": {"rocketmq_go_disk_used_ratio": "0.82+0x20"},
         "CastorReplicaLacksSegments": {"rocketmq_go_log_lacking_segments": "3+0x20"},
         "CastorRetentionHeld": {'rocketmq_go_retention_held_seconds{instance="b"}': "0+60x20",
