@@ -92,7 +92,10 @@ class Hosts(Cluster):
     def serve(self) -> Server:
         """Starts all that is off, and returns the master."""
         self.heal()
-        return self.master()
+        master = self.master()
+        # Until it has confirmed the log that it was elected with, it answers queries as a follower does.
+        wait("the master's readiness", master.is_ready)
+        return master
 
 
 def one_cut(hosts: Hosts, load: Load, rng: random.Random) -> str:
