@@ -487,5 +487,5 @@ func TestNewerSubscriptionIsAskedFor(t *testing.T) {
 	})
 	other := b.connect() // it is no member
 	other.refused(code.PullMessage, &header.PullMessageRequest{ConsumerGroup: "g", Topic: "t", MaxMsgNums: 32, SubVersion: 9, ExpressionType: session.TypeSQL}, nil,
-		code.SubscriptionNotLatest, "not latest")
+		code.SubscriptionNotExist, "not exist")
 }

@@ -215,7 +215,12 @@ func TestPushConsumerCoversOthersOnlyWhileItReads(t *testing.T) {
 				b := startBroker(t, nil)
 				b.client.sendTagged("paid")
 				read(b.member("wide", "T", "*"))
-				wide, old := b.member("wide", "T", "*"), b.member("old", "T", "paid")
+				wide := b.member("wide", "T", "*")
+				old := b.connect()
+				beat := pushBeat("old", "T", "paid")
+				// Only the version tells from which member a pull at the VIP port comes.
+				beat.ConsumerDataSet[0].SubscriptionDataSet[0].SubVersion = 2
+				old.beat(beat)
 				for range 9 {
 					time.Sleep(10 * time.Second)
 					read(wide)
