@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/added"
 	"github.com/castor-mq/castor/broker/internal/consume/assignment"
 	"github.com/castor-mq/castor/broker/internal/consume/coldread"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
@@ -43,6 +44,10 @@ func (b *Broker) createConsumerServices() {
 		FirstKept:  lateUnread{b}.FirstKept,
 	})
 	b.journal.Register("offsets", b.offsets)
+	b.journal.Register("added topics", added.New(added.Deps{
+		Tables: b.store.State, Meta: b.meta, Offsets: b.offsets, Log: b.log,
+		Transport: b.client, NameServers: b.names.NameServers,
+	}))
 	b.sessions.OnBroadcast(b.offsets.RecordExpired)
 	b.ha.OnChange(func() {
 		role := b.ha.Role()

@@ -63,6 +63,8 @@ type OffsetQuery struct {
 	GroupQueue
 	// CommittedOnly disables the rule that a new group starts at 0 on an empty or recent queue.
 	CommittedOnly bool
+	// OrStart answers a group that reads the topic, and has no offset in the queue, with the start of what it is owed.
+	OrStart bool
 	// AllowStale returns the last confirmed offset if a pending commit fails. Another master may
 	// already have a later one.
 	AllowStale bool

@@ -5,6 +5,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -54,6 +55,7 @@ func (x *OffsetHandlers) Query(r *remoting.Request, h *header.QueryConsumerOffse
 		CommittedOnly: !h.SetZeroIfNotFound.Or(true),
 		AllowStale:    skipsOnRefusal(r),
 	}
+	_, query.OrStart = r.Ext(adminext.StartedField)
 	return x.Finish(r, x.Offsets.QueryOffset(x.Call(r), query, offsetReply{r.Park(), shift}), x.Lanes.Query)
 }
 

@@ -80,6 +80,7 @@ func (x *ProgressHandlers) GroupsOfTopic(r *remoting.Request, h *header.QueryTop
 		return replyJSON(r, &adminext.Readers{
 			Groups: groups, Extended: true,
 			Locking: x.Inspect.LockersOfTopic(h.Topic), Pulling: x.Offsets.Pullers(h.Topic),
+			Following: x.Offsets.Followers(h.Topic),
 		})
 	}
 	if r.Language == code.Java {

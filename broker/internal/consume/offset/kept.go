@@ -11,7 +11,7 @@ import (
 // deletion ends the leases of popped messages, so that is the first message which is not acknowledged.
 func (s *Service) WithPositions(rows []state.Change) (kept []state.Change) {
 	for _, row := range rows {
-		if formerRanges.IsPutBy(row) && note.GroupOf(row) == anyGroup { // Nothing would end it in a restored topic.
+		if note.GroupOf(row) == note.AnyGroup { // Nothing would end it in a restored topic.
 			continue
 		}
 		if row.Kind == state.KindOffsetPut {

@@ -16,7 +16,7 @@ import (
 
 // A loss can take every trace of a consumer group whose members go on running, and at a deletion the master may have
 // none yet. So both mark the queues, and a group without an offset in a queue inherits its doubt from the mark. One
-// note marks all queues with the log offset of a loss. A deletion gives each queue the doubt of anyGroup. A mark ends
+// note marks all queues with the log offset of a loss. A deletion gives each queue the doubt of note.AnyGroup. A mark ends
 // when those members have had the time to return. It would later send back new groups that choose their own offsets.
 
 // markLifetime is far longer than any client takes to connect again.
@@ -24,11 +24,8 @@ const markLifetime = 10 * time.Minute
 
 var lossMark = note.Table[int64]{Subject: note.Loss}
 
-// anyGroup is a name that no consumer group can have.
-const anyGroup = "*"
-
 // markOf returns the key under which a queue has the mark of a deletion.
-func markOf(k Key) Key { return Key{Group: anyGroup, Topic: k.Topic, QueueID: k.QueueID} }
+func markOf(k Key) Key { return Key{Group: note.AnyGroup, Topic: k.Topic, QueueID: k.QueueID} }
 
 // markDeletion returns the marks for the queues of a topic that is about to be deleted.
 func (s *Service) markDeletion(topic string) (marks []state.Change) {

@@ -28,6 +28,12 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 		done.Done(&offset, nil)
 		return nil
 	}
+	if q.OrStart {
+		if start, _, known := s.StartOf(q.GroupQueue); known {
+			done.Done(&start, nil)
+			return nil
+		}
+	}
 	if q.CommittedOnly {
 		return code.New(code.QueryNotFound, "Not found, do not set to zero, maybe this group boot first")
 	}

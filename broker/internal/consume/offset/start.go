@@ -2,17 +2,24 @@ package offset
 
 import (
 	"math"
+	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // A group that has an offset in one queue of a topic is owed the later messages of all of them, also of
 // a queue that is added while it is away. But a new group commits its queues one after the other, and
 // may have chosen to leave their old messages out. So a note keeps the ends of the topic's queues at the
 // group's first offset. A queue that the note lacks was empty then, and is owed from its beginning.
+//
+// If the topic is extended to this broker group, package added fetches the groups that read it elsewhere.
+// Until then, every group counts as one of those.
 
 var startNotes = note.Table[map[int32]int64]{Subject: note.Start}
 
@@ -24,7 +31,31 @@ func (s *Service) reads(group, topic string) bool {
 			return true
 		}
 	}
-	return startNotes.Has(s.Tables, Key{Group: group, Topic: topic})
+	k := Key{Group: group, Topic: topic}
+	return startNotes.Has(s.Tables, k) || note.Added.Has(s.Tables, k)
+}
+
+// Followers returns the sorted groups that are owed every queue of a topic, also one that is added later.
+func (s *Service) Followers(topic string) []string {
+	return slices.DeleteFunc(s.Tables.Readers(topic), func(group string) bool {
+		isLite := meta.LiteGroupOf(s.Meta.Group(group)).Parent != ""
+		return isLite || rocketmq.IsSystemGroup(group) || s.Members.Broadcasts(group) ||
+			s.Members.HasLeft(group, topic) || s.Members.LastSubscription(group, topic).Assigned
+	})
+}
+
+// StartAtBeginning returns the changes that make a group read a topic from its beginning, unless it has
+// a start already. With follows, they also put the topic into the account of a group that exists here.
+func (s *Service) StartAtBeginning(group, topic string, follows bool) (changes []state.Change) {
+	k := Key{Group: group, Topic: topic}
+	if startNotes.Has(s.Tables, k) {
+		return nil
+	}
+	changes = append(changes, startNotes.Put(k, map[int32]int64{}))
+	if _, known := s.Tables.Subscription(group, topic); follows && !known && s.Meta.Group(group) != nil {
+		changes = append(changes, state.SubscriptionPut(group, topic, state.Subscription{}))
+	}
+	return changes
 }
 
 // startOf returns the offset from which a group is owed a queue in which it has no offset. known is

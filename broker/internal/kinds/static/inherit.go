@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -91,8 +92,8 @@ func (s *Service) inheritQueue(
 }
 
 // adopt gives a consumer group the start of an item of this group, if it has no offset there but has
-// one in an older item.
-func (s *Service) adopt(ctx context.Context, v *view, group string, older Items, own Item) error {
+// one in an older item. marks are further fields of the queries for those.
+func (s *Service) adopt(ctx context.Context, v *view, group string, older Items, own Item, marks ...string) error {
 	started := func() bool {
 		_, ok := s.deps.Tables.Offset(group, v.Topic, own.QueueID)
 		return ok
@@ -101,7 +102,7 @@ func (s *Service) adopt(ctx context.Context, v *view, group string, older Items,
 		if started() {
 			return nil
 		}
-		if _, ok, err := s.committed(ctx, v, group, item); err != nil {
+		if _, ok, err := s.committed(ctx, v, group, item, marks...); err != nil {
 			return err
 		} else if !ok {
 			continue
@@ -165,7 +166,8 @@ func (s *Service) MayPop(group, topic string, queueID int32, ordered bool) bool 
 // opens checks the gate of the last of items.
 func (s *Service) opens(ctx context.Context, v *view, g gate, items Items) bool {
 	older := items[:len(items)-1]
-	if s.adopt(ctx, v, g.group, older, items.last()) != nil {
+	// Offsets follow pops with a delay, so it is enough that the group has begun to pop where an older item lies.
+	if s.adopt(ctx, v, g.group, older, items.last(), adminext.StartedField, "true") != nil {
 		return false
 	}
 	if !g.ordered {

@@ -289,14 +289,16 @@ func (s *Service) isEmpty(ctx context.Context, v *view, item Item) (bool, error)
 	return low >= end, err
 }
 
-// committed returns a consumer group's physical offset in an item.
-func (s *Service) committed(ctx context.Context, v *view, group string, item Item) (int64, bool, error) {
+// committed returns a consumer group's physical offset in an item. marks are further fields of the request.
+func (s *Service) committed(
+	ctx context.Context, v *view, group string, item Item, marks ...string,
+) (int64, bool, error) {
 	h, err := cluster.Header[header.QueryConsumerOffsetResponse](s.ask(ctx, v.Topic, item.BrokerName, cluster.Request{
 		Code: code.QueryConsumerOffset,
-		Header: &header.QueryConsumerOffsetRequest{
+		Header: rocketmq.WithFields(&header.QueryConsumerOffsetRequest{
 			ConsumerGroup: group, Topic: v.Topic, QueueID: item.QueueID,
 			SetZeroIfNotFound: header.Some(false), TopicRequest: physicalMark,
-		},
+		}, marks...),
 	}))
 	if hasCode(err, code.QueryNotFound) {
 		return 0, false, nil

@@ -533,13 +533,21 @@ func TestPopSkipsNothingInTheNewItem(t *testing.T) {
 		w.send("b", "1")
 		w.send("b", "2")
 		check.Equal(t, "old item", fmt.Sprint(testcluster.Texts(t, w.pop("a", "g", false, check.Timeout))), "[0]")
-		// The group's offset follows its pop with a delay, and only that offset tells b that the group is not new.
-		check.Eventually(t, "the group has an offset on a", func() bool {
-			h := offsetQuery("g")
-			h.QueueID = w.items[0].QueueID
-			h.Lo = header.Some(false)
-			return w.Reply(w.addrs["a"], code.QueryConsumerOffset, h, nil).Err() == nil
-		})
+		check.Equal(t, "new item", fmt.Sprint(testcluster.Texts(t, w.pop("b", "g", false, check.Timeout))), "[1 2]")
+	})
+}
+
+// The offsets of a consumer group follow its pops with a delay, and a pop need not reach every queue.
+func TestPopSkipsNothingInTheNewItemWithoutAnOffsetInTheOld(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{Keys: testcluster.Keys{"initPopOffsetByCheckMsgInMem": "false"}})
+		w.queues["a"]++ // A further physical queue.
+		w.move("b")
+		w.Reply(w.addrs["a"], code.PopMessage, &header.PopMessageRequest{
+			ConsumerGroup: "g", Topic: topic, QueueID: 1, MaxMsgNums: 1, InvisibleTime: 60_000, InitMode: 1,
+		}, nil)
+		w.send("b", "1")
+		w.send("b", "2")
 		check.Equal(t, "new item", fmt.Sprint(testcluster.Texts(t, w.pop("b", "g", false, check.Timeout))), "[1 2]")
 	})
 }

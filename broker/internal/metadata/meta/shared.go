@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -88,6 +89,19 @@ func (c *Catalog) inherited(name string) (d topicDefinition, holders []string) {
 		}
 	}
 	return d, holders
+}
+
+// Holders returns the other broker groups of the cluster that have a topic.
+func (c *Catalog) Holders(topic string) []string {
+	_, holders := c.inherited(topic)
+	return holders
+}
+
+// extendsTopic reports whether a change gives this group its first queues of a topic that other groups have. old
+// may be nil. Retries need no such care, because every consumer group reads them from their beginning.
+func (c *Catalog) extendsTopic(old, t *body.TopicConfig) bool {
+	hadQueues := old != nil && old.ReadQueueNums > 0
+	return !hadQueues && t.ReadQueueNums > 0 && !message.IsRetryTopic(t.TopicName) && c.Holders(t.TopicName) != nil
 }
 
 // checkWidening refuses to create a topic for a send, if its keys belong to the queues of other groups.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -171,6 +172,9 @@ func (c *Catalog) commitTopics(
 		if old != t {
 			changes = append(changes, c.topicPut(t)...)
 			names = append(names, t.TopicName)
+		}
+		if c.extendsTopic(old, t) {
+			changes = append(changes, note.Table[bool]{Subject: note.Added}.Put(note.Key{Topic: t.TopicName}, true))
 		}
 		b.Put(c.describeTopic(b, t, intents[t.TopicName], since), changes...)
 	}

@@ -43,11 +43,16 @@ func decodeRange(text []byte, pointer any) error {
 // noGroup is a name that no consumer group can have.
 const noGroup = "(compaction)"
 
+// AnyGroup is the group of a note that concerns all consumer groups of a topic. None can have this name.
+const AnyGroup = "*"
+
 // owners returns the topic and the group under which a note is stored.
 func (s Subject) owners(k Key) (topic, group string) {
 	switch subjects[s].lifetime {
 	case withGroup:
 		return state.Topic, k.Group
+	case withTopic:
+		return k.Topic, AnyGroup
 	case withStore:
 		return state.Topic, noGroup
 	}

@@ -23,6 +23,7 @@ const (
 	Loss                       // The log offset of a recent loss.
 	SentBack                   // The consumers that were sent back from outdated offsets.
 	Unclean                    // The report of an unclean start or election.
+	Added                      // The topic is new here, and its readers on other broker groups are not known yet.
 )
 
 // lifetime says which deletion removes a note. It decides under which names the note is stored.
@@ -31,6 +32,7 @@ type lifetime uint8
 const (
 	withTopicOrGroup lifetime = iota // The deletion of its topic, or of its group's offsets.
 	withGroup                        // The deletion of its group's offsets.
+	withTopic                        // The deletion of its topic.
 	withStore                        // None.
 )
 
@@ -53,4 +55,5 @@ var subjects = [...]struct {
 	Loss:        {"loss", false, asJSON, withStore},
 	SentBack:    {"sent", true, asJSON, withTopicOrGroup},
 	Unclean:     {"unclean", false, asJSON, withStore},
+	Added:       {"added", false, asJSON, withTopic},
 }
