@@ -386,6 +386,32 @@ func adaptTo(ctx context.Context, conn *remoting.Conn) (isCastor bool, _ error) 
 	return true, nil
 }
 
+// rejoinAfterLoss rejoins a group whose master had no room for the client, if that master turns out to be
+// lost. Otherwise a new connection would only evict another, and the next heartbeat tries again.
+func (l *Link) rejoinAfterLoss(a *attachment) {
+	ctx, cancel := context.WithTimeout(a.group.ctx, rejoinTimeout)
+	defer cancel()
+	closed := time.Now()
+	a.group.probe(a.master)
+	for ctx.Err() == nil && !l.closed.Load() {
+		hasFailed := a.master.silent.Load() || a.master.hasFailedWithin(time.Since(closed))
+		if hasFailed || a.master != a.group.master.Load() {
+			l.startRejoin(a.group)
+			return
+		}
+		clock.Pause(ctx, maxPause)
+	}
+}
+
+func (l *Link) startRejoin(g *group) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.heartbeat != nil && !l.closed.Load() && !l.rejoining[g.name] {
+		l.rejoining[g.name] = true
+		l.cluster.Go("rejoin", func(context.Context) { l.rejoin(g) })
+	}
+}
+
 // rejoin reconnects to a group's master, so that an idle client stays registered.
 func (l *Link) rejoin(g *group) {
 	ctx, cancel := context.WithTimeout(g.ctx, rejoinTimeout)
@@ -429,14 +455,10 @@ func (h linkHandler) Closed(conn *remoting.Conn) {
 		return
 	}
 	a.stop()
-	if a.isUnwelcome.Load() && a.master == a.group.master.Load() {
-		return // A new connection would only evict another. The next heartbeat tries again.
-	}
 	l := h.link
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.heartbeat != nil && !l.closed.Load() && !l.rejoining[a.group.name] {
-		l.rejoining[a.group.name] = true
-		l.cluster.Go("rejoin", func(context.Context) { l.rejoin(a.group) })
+	if a.isUnwelcome.Load() && a.master == a.group.master.Load() {
+		l.cluster.Go("await master", func(context.Context) { l.rejoinAfterLoss(a) })
+		return
 	}
+	l.startRejoin(a.group)
 }

@@ -254,6 +254,35 @@ func TestALinkDoesNotRejoinAMasterThatHadNoRoomForIt(t *testing.T) {
 	}
 }
 
+func TestALinkThatFoundNoRoomRejoinsAfterTheLossOfItsMaster(t *testing.T) {
+	for name, recovery := range map[string]func(*fake.World) *fake.Server{
+		"a new master": func(w *fake.World) *fake.Server {
+			w.SetBroker("a", w.B.Addr)
+			return w.B
+		},
+		"a restart": func(w *fake.World) *fake.Server {
+			w.A.Start()
+			return w.A
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake.Run(t, nil, func(w *fake.World) {
+				link := newLink(w, nil)
+				link.SetHeartbeat(&upstream.Request{Code: code.HeartBeat})
+				w.A.On(code.HeartBeat, fake.Refuse(code.SystemBusy))
+				check.NoError(w, do(w, link, "a"))
+				w.Pass(time.Second)
+				w.A.One(code.HeartBeat)
+				w.A.Stop()
+				w.Pass(3 * time.Second)
+				master := recovery(w)
+				w.Pass(2 * time.Second)
+				master.One(code.HeartBeat)
+			})
+		})
+	}
+}
+
 func TestRejoiningEndsAfterThirtySeconds(t *testing.T) {
 	for outage, beats := range map[time.Duration]int{29 * time.Second: 2, 31 * time.Second: 1} {
 		fake.Run(t, nil, func(w *fake.World) {
