@@ -35,6 +35,7 @@ func TestSubjectsKeepTheirReleasedBytesAndLifetimes(t *testing.T) {
 		Ages:        {state.Topic, "(compaction)", "ages", object, true, true},
 		Loss:        {state.Topic, "(compaction)", "loss", object, true, true},
 		SentBack:    {"T", "G", "sent3", object, false, false},
+		Unclean:     {state.Topic, "(compaction)", "unclean", object, true, true},
 		Added:       {"T", "*", "added", object, false, true},
 	}
 	var all []state.Change
