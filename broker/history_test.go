@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -360,5 +361,47 @@ func TestARepeatedSkipKeepsItsOldOffsetsWhileMessagesArrive(t *testing.T) {
 		b.client.undo(false)
 		check.Equal(t, "offset", b.client.startOffset("G", "T", 0), 1)
 		check.Equal(t, "missed", b.client.missed(), "")
+	})
+}
+
+func TestHistoryHasAChangeWhoseEventTheMasterCouldNotStore(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
+		crashed := make(chan struct{})
+		g.master.meta.Subscribe(meta.Listener{TopicDeleted: func(string) { <-crashed }})
+		go func() {
+			deletion := &header.DeleteTopicRequest{Topic: "T"}
+			_, _ = g.other.Broker.client.Call(t.Context(), g.master.Addr(), code.DeleteTopicInBroker, deletion, nil)
+		}()
+		time.Sleep(time.Second)
+		ofTopic := adminext.HistoryQuery{Subject: "Topic:T"}
+		check.Equal(t, "events while the request runs", len(g.master.client.events(ofTopic)), 1)
+		heal := g.master.cutOff(g.follower.Addr(), g.other.Addr(), g.controller)
+		g.other.until("there is a new master", func() bool {
+			return g.other.journal.Accepting() != nil || g.follower.journal.Accepting() != nil
+		})
+		e := g.other.client.events(ofTopic)[0]
+		close(crashed)
+		heal()
+		check.Equal(t, "the newest event", fmt.Sprint(e.Request, " ", e.Action), "DELETE_TOPIC_IN_BROKER unconfirmed")
+	})
+}
+
+func TestHistoryHasTheChangesOfAReplicaThatRestartsWithoutAMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		g.awaitWhole()
+		g.replica.stop()
+		g.master.awaitGuarantee("the master alone", true)
+		g.master.stop()
+		g.replica.start()
+		g.replica.setKeys("deleteFileBatchMax=4")
+		g.replica.stop()
+		g.master.start()
+		g.replica.start()
+		g.master.awaitChange("[{deleteFileBatchMax 10 4}]")
+		time.Sleep(time.Minute)
+		check.Equal(t, "events", len(g.master.client.events(adminext.HistoryQuery{})), 1)
 	})
 }

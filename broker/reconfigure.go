@@ -105,17 +105,28 @@ func (b *Broker) exempt(values map[string]string) error {
 	return nil
 }
 
-// recordEdits adds to the history that the files of some replicas have changed settings of the group.
-func (b *Broker) recordEdits(replicas []string, before, after map[string]string) {
+// recordEdits adds to the history that the files of some replicas change settings of the group by commit.
+func (b *Broker) recordEdits(replicas []string, before, after map[string]string, commit func() error) error {
 	event := adminext.Event{
 		TimeMs: b.clk.NowMs(), Address: strings.Join(replicas, ","), Replica: b.names.Addr(),
-		Request: fileEdit, Action: adminext.Changed,
+		Request: fileEdit, Action: adminext.Unconfirmed,
 	}
+	subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
+	unconfirmed := []*history.Entry{{Event: event, Subjects: subjects}}
+	intent := b.history.IntendInLog(fileEdit, unconfirmed)
+	if err := commit(); err != nil {
+		if !history.MayTakeEffect(err) {
+			unconfirmed = nil
+		}
+		b.history.Finish(intent, unconfirmed, 0)
+		return err
+	}
+	event.Action = adminext.Changed
 	for _, key := range slices.Sorted(maps.Keys(after)) {
 		event.Changes = append(event.Changes, adminext.ValueChange{Key: key, Old: before[key], New: after[key]})
 	}
-	subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
-	b.history.Write(fileEdit, []*history.Entry{{Event: event, Subjects: subjects}}, 0)
+	b.history.Finish(intent, []*history.Entry{{Event: event, Subjects: subjects}}, 0)
+	return nil
 }
 
 func (b *Broker) readConfig() ([]byte, body.DataVersion) {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/consume/assignment"
@@ -304,7 +306,12 @@ func (b *Broker) createClusterServices() (err error) {
 		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
 		Holds: b.server.Gate.Check, Refused: b.names.Refusal,
 	})
+	spool, spoolErr := history.OpenSpool(b.fs, b.conf.Load().StorePathRootDir)
+	if spoolErr != nil {
+		b.log.Warn("the history may lack changes that this replica has made without a master", zap.Error(spoolErr))
+	}
 	b.history = &history.Service{
+		Spool:  spool,
 		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Wake: lifecycle.NewSignal(),
 		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
 		ToMaster: rpc.HistoryToMaster(b.conf.Load().BrokerName, b.ha, b.client),

@@ -34,7 +34,9 @@ func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error
 	client := g.clientAddr(r)
 	user := g.userOf(r, &caller)
 	base := adminext.Event{User: user, Address: client.String(), Replica: g.Addr(), Request: row.code.String()}
+	owner := limits.OwnerOf(user, client.Addr()).String()
 	var entries []*history.Entry
+	var intent *history.Intent
 	var subjects []history.Subject
 	var err error
 	if describe == nil {
@@ -42,6 +44,7 @@ func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error
 		err = row.serve(r)
 	} else {
 		subjects = describe(&g.Subjects, r)
+		intent = g.intend(row, owner, base, subjects)
 		entries, err = g.History.Observe(base, subjects, func() error { return row.serve(r) })
 	}
 	from := zap.Stringer("client", client)
@@ -56,8 +59,20 @@ func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error
 		}
 		g.Access.Audit.Changed(&caller, err, from, zap.Strings("on", names))
 	}
-	g.History.Write(limits.OwnerOf(user, client.Addr()).String(), entries, maxEventWait-r.Age())
+	if intent != nil {
+		g.History.Finish(intent, entries, maxEventWait-r.Age())
+	}
 	return err
+}
+
+// intend stores that a request is about to change its subjects.
+func (g *Guard) intend(row *route, owner string, base adminext.Event, subjects []history.Subject) *history.Intent {
+	base.TimeMs = g.History.Clock.NowMs()
+	entries := history.Unconfirmed(base, subjects)
+	if row.placement == local {
+		return g.History.IntendHere(owner, entries)
+	}
+	return g.History.IntendInLog(owner, entries)
 }
 
 // auditUnguarded returns the handler of an administrative request while access control is off.

@@ -60,7 +60,9 @@ func (x *SettingsHandlers) Sync(r *remoting.Request) error {
 		return err
 	}
 	if p.History != nil {
-		g.History.Write(p.History.Caller, []*history.Entry{p.History.Entry}, 0)
+		if err := g.History.Accept(*p.History); err != nil {
+			return err
+		}
 	}
 	text, _ := json.Marshal(answer) // It holds only texts and numbers.
 	return r.OK(nil, text)

@@ -1,8 +1,10 @@
 package history
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/castor-mq/castor/store/state"
@@ -34,6 +36,7 @@ type share struct {
 type indexed struct {
 	id    string
 	bytes int
+	sum   [sha256.Size]byte // It is that of the text.
 }
 
 // newIndex takes the rows of state.Tables.History.
@@ -56,20 +59,47 @@ func (x *index) plan(caller, text string) (changes []state.Change) {
 		changes = append(changes, state.HistoryPut(oldest.id, loser, ""))
 		excess -= oldest.bytes
 	}
-	return append(changes, state.HistoryPut(fmt.Sprintf("%016x", x.next), caller, text))
+	return append(changes, x.put(caller, text))
 }
 
-// apply takes note of the changes of plan.
+// put returns the change that stores a new entry.
+func (x *index) put(caller, text string) state.Change {
+	return state.HistoryPut(fmt.Sprintf("%016x", x.next), caller, text)
+}
+
+// has reports whether a caller has an entry with this text.
+func (x *index) has(caller, text string) bool {
+	sum := sha256.Sum256([]byte(text))
+	return slices.ContainsFunc(x.shares[caller].entries, func(e indexed) bool { return e.sum == sum })
+}
+
+// remove drops an entry, unless it has given way already.
+func (x *index) remove(caller, id string) {
+	s := x.shares[caller]
+	i := slices.IndexFunc(s.entries, func(e indexed) bool { return e.id == id })
+	if i < 0 {
+		return
+	}
+	size := s.entries[i].bytes
+	x.bytes -= size
+	x.shares[caller] = share{slices.Delete(s.entries, i, i+1), s.bytes - size}
+	if len(s.entries) == 1 {
+		delete(x.shares, caller)
+	}
+}
+
+// apply takes note of changes that are in the log.
 func (x *index) apply(changes []state.Change) {
 	for _, c := range changes {
 		if c.Data == "" {
-			x.bytes -= dropOldest(x.shares, c.Group).bytes
+			x.remove(c.Group, c.Topic)
 			continue
 		}
 		s := x.shares[c.Group]
 		size := weight(c.Data)
-		x.shares[c.Group] = share{append(s.entries, indexed{c.Topic, size}), s.bytes + size}
-		number, _ := strconv.ParseUint(c.Topic, 16, 64) // Only plan makes ids.
+		entry := indexed{c.Topic, size, sha256.Sum256([]byte(c.Data))}
+		x.shares[c.Group] = share{append(s.entries, entry), s.bytes + size}
+		number, _ := strconv.ParseUint(c.Topic, 16, 64) // Only put makes ids.
 		x.bytes += size
 		x.next = max(x.next, number+1)
 	}

@@ -30,14 +30,17 @@ type Service struct {
 	Journal *journal.Journal
 	Clock   clock.Clock
 
-	// ToMaster sends a record to the master, which passes it to Write.
+	// Spool holds the records that the log does not have yet.
+	Spool *Spool
+
+	// ToMaster sends a record to the master, which passes it to Accept.
 	ToMaster func(context.Context, Record) error
 	// Removals is told when old entries give way.
 	Removals journal.SampledRemovals
 	// Wake tells Run of a postponed record.
 	Wake lifecycle.Signal
 
-	// Failed counts the entries that were given up, or that a master has appended and not confirmed.
+	// Failed counts the entries that were given up, and the failures of the spool's file.
 	Failed atomic.Int64
 
 	turnsMu sync.Mutex
@@ -46,9 +49,9 @@ type Service struct {
 	mu    sync.Mutex // It keeps the entries in order in the log.
 	term  *journal.Term
 	index *index // It belongs to term.
-
-	postponedMu sync.Mutex
-	postponed   []Record // The oldest comes first.
+	// running holds the ids of the intents of term whose requests still run. They are not shown. The store changes it
+	// without mu, which is held across appends.
+	running *sync.Map
 }
 
 // Observe runs a request, and returns its error and the entries for what it has changed. base has
@@ -67,7 +70,6 @@ func (sv *Service) Observe(base adminext.Event, subjects []Subject, request func
 	if err != nil {
 		base.Error = clip(err.Error())
 	}
-	mayTakeEffect := errors.Is(err, journal.ErrUnconfirmed) || errors.Is(err, journal.ErrInterrupted)
 	var differences []difference
 	for i, s := range subjects {
 		var d difference
@@ -77,7 +79,7 @@ func (sv *Service) Observe(base adminext.Event, subjects []Subject, request func
 		} else if err == nil {
 			d = difference{Subject: s, action: adminext.Requested}
 		}
-		if d.action == "" && mayTakeEffect {
+		if d.action == "" && MayTakeEffect(err) {
 			d = difference{Subject: s, action: adminext.Unconfirmed}
 		}
 		if d.action != "" {
@@ -85,6 +87,11 @@ func (sv *Service) Observe(base adminext.Event, subjects []Subject, request func
 		}
 	}
 	return entriesOf(base, differences), err
+}
+
+// MayTakeEffect reports whether a change that has failed with err is in the log all the same.
+func MayTakeEffect(err error) bool {
+	return errors.Is(err, journal.ErrUnconfirmed) || errors.Is(err, journal.ErrInterrupted)
 }
 
 // distinct drops the repetitions of a name.
@@ -155,7 +162,7 @@ func (sv *Service) Read(
 	if q.Limit <= 0 || q.Limit > adminext.MaxHistoryEvents {
 		q.Limit = adminext.MaxHistoryEvents
 	}
-	for _, row := range slices.Backward(sv.Tables.History()) {
+	for _, row := range slices.Backward(sv.shownRows()) {
 		var entry Entry
 		if json.Unmarshal([]byte(row.Data), &entry) != nil { // Only Write makes rows, and they have checksums.
 			continue

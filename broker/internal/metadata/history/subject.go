@@ -2,13 +2,16 @@
 //
 // The guard of package rpc names the subjects of a request, and the Service compares their values before
 // and after it. The resulting entries are rows of the replicated state, so they outlive retention and
-// reach a new replica with its snapshot. They follow the change in the log, in a record of their own.
+// reach a new replica with its snapshot. They follow the change in the log, in a record of their own. So
+// that a crash between the two hides no change, an intent precedes it.
 //
 //	subject.go  subjects, their values, and the differences between those
 //	entry.go    the entries that the differences of one request make
 //	index.go    which entries give way to new ones
-//	service.go     observing a request, and reading
+//	service.go  observing a request, and reading
+//	intent.go   the entries that stand for a request until its outcome is stored
 //	write.go    storing entries, at once or when a master can
+//	spool.go    the file in which entries wait for that
 package history
 
 import (

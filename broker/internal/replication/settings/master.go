@@ -127,11 +127,10 @@ func (s *Service) commitEditsLocked(edited values, replicas []string) error {
 	if len(edited) == 0 {
 		return nil
 	}
-	_, err := s.commitLocked(edited)
-	if err == nil {
-		s.deps.Record(replicas, before, edited)
-	}
-	return err
+	return s.deps.Record(replicas, before, edited, func() error {
+		_, err := s.commitLocked(edited)
+		return err
+	})
 }
 
 // commitLocked logs values and puts them into force. The caller holds writing.
@@ -304,13 +303,16 @@ func (s *Service) logAgreedValues(ctx context.Context, t *journal.Term) error {
 	if err := t.Confirm(); err != nil || !maps.Equal(rows, s.deps.Tables.Settings()) {
 		return err
 	}
-	for record := range slices.Chunk(changes(agreed), maxRowsInRecord) {
-		if err := t.Commit(record...); err != nil {
-			return err
+	commit := func() error {
+		for record := range slices.Chunk(changes(agreed), maxRowsInRecord) {
+			if err := t.Commit(record...); err != nil {
+				return err
+			}
 		}
+		return nil
 	}
 	if corrected := agreed.only(rows.has); len(corrected) > 0 {
-		s.deps.Record(append([]string{s.deps.Addr()}, replicas...), rows, corrected)
+		return s.deps.Record(append([]string{s.deps.Addr()}, replicas...), rows, corrected, commit)
 	}
-	return nil
+	return commit()
 }

@@ -45,8 +45,8 @@ type Deps struct {
 	Impose func(map[string]string) error
 	// Exempt puts values of authLogOnly and the whitelists into force.
 	Exempt func(map[string]string) error
-	// Record adds to the history that the files of the given replicas have changed values.
-	Record func(replicas []string, before, after map[string]string)
+	// Record runs commit, and adds to the history that the files of the given replicas have changed values by it.
+	Record func(replicas []string, before, after map[string]string, commit func() error) error
 	// Addr returns the address of this replica.
 	Addr func() string
 	// Replicas returns the addresses of all other replicas.
