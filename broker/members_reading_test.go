@@ -219,7 +219,7 @@ func TestPushConsumerCoversOthersOnlyWhileItReads(t *testing.T) {
 				old := b.connect()
 				beat := pushBeat("old", "T", "paid")
 				// Only the version tells from which member a pull at the VIP port comes.
-				beat.ConsumerDataSet[0].SubscriptionDataSet[0].SubVersion = 2
+				beat.ConsumerDataSet[0].SubscriptionDataSet[1].SubVersion = 2
 				old.beat(beat)
 				for range 9 {
 					time.Sleep(10 * time.Second)
