@@ -32,6 +32,7 @@ type Term struct {
 	cancel   context.CancelFunc
 	ended    atomic.Bool
 	draining atomic.Bool
+	prefaces prefaces
 
 	mastership int64
 	continues  bool
@@ -111,6 +112,7 @@ func (t *Term) Append(entries []commitlog.Entry, w store.Waiter) error {
 	if len(entries) > 0 {
 		entries[0].Fence = t.fence
 	}
+	t.appendPrefaces()
 	return translateRefusal(t.journal.write(t.journal.redirectors, entries, w, false))
 }
 
@@ -131,11 +133,13 @@ func (t *Term) ProposeBody(encoded []byte, w store.Waiter) error {
 	if t == nil {
 		return brokerapi.ErrNotMaster
 	}
+	t.appendPrefaces()
 	return translateRefusal(t.journal.store.ProposeFenced(t.fence, encoded, w))
 }
 
 // AppendBody is ProposeBody for a caller that holds a lock. It must call Journal.Flush after releasing it.
 func (t *Term) AppendBody(encoded []byte, w store.Waiter) error {
+	t.appendPrefaces()
 	return translateRefusal(t.journal.store.AppendChanges(t.fence, encoded, w))
 }
 

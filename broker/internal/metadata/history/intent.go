@@ -14,9 +14,10 @@ import (
 // the two.
 type Intent struct {
 	caller string
-	// term is that in which the log has got the entries with these ids, or nil.
-	term *journal.Term
-	ids  []string
+	// preface, which may be nil, brings the entries with these ids into the log of term.
+	preface *journal.Preface
+	term    *journal.Term
+	ids     []string
 	// spooled holds the entries that are in the spool.
 	spooled []*waiting
 }
@@ -48,16 +49,16 @@ func (sv *Service) IntendInLog(caller string, entries []*Entry) *Intent {
 	if term == nil || sv.Journal.Accepting() == nil {
 		return in // The change is refused too.
 	}
+	var bodies [][]byte
 	for _, e := range entries {
 		put := sv.index.put(caller, e.encode())
-		if term.AppendBody(state.Append(nil, put), nil) != nil {
-			break // So is the change.
-		}
 		sv.index.apply([]state.Change{put})
 		sv.running.Store(put.Topic, nil)
-		in.term = term
 		in.ids = append(in.ids, put.Topic)
+		bodies = append(bodies, state.Append(nil, put))
 	}
+	in.term = term
+	in.preface = term.AddPreface(bodies)
 	return in
 }
 
@@ -67,20 +68,21 @@ func (sv *Service) Finish(in *Intent, entries []*Entry, timeout time.Duration) {
 		sv.postpone(in.spooled, newWaiting(in.caller, entries, false), timeout)
 		return
 	}
-	if in.term != nil && in.term != sv.Journal.Active() {
+	isInLog := in.preface != nil && in.preface.End()
+	if isInLog && in.term != sv.Journal.Active() {
 		// The intent stays, and says as much as these.
 		entries = slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool {
 			return e.Action == adminext.Unconfirmed
 		})
 	}
 	outcome := sv.appendAll(in.caller, entries)
-	sv.withdraw(in)
+	sv.withdraw(in, isInLog)
 	sv.Journal.Flush()
 	sv.await(outcome, timeout)
 }
 
-// withdraw removes an intent from the log. The caller must flush the journal.
-func (sv *Service) withdraw(in *Intent) {
+// withdraw removes an intent from the index and the log. The caller must flush the journal.
+func (sv *Service) withdraw(in *Intent, isInLog bool) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	if in.term == nil || in.term != sv.termLocked() {
@@ -96,7 +98,9 @@ func (sv *Service) withdraw(in *Intent) {
 			running.Delete(id)
 		}
 	})
-	if err := in.term.AppendBody(state.Append(nil, removals...), ended); err != nil {
+	if !isInLog {
+		ended(nil)
+	} else if err := in.term.AppendBody(state.Append(nil, removals...), ended); err != nil {
 		ended(err)
 		return
 	}
