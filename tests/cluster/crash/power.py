@@ -94,7 +94,7 @@ class Hosts(Cluster):
         self.heal()
         master = self.master()
         # Until it has confirmed the log that it was elected with, it answers queries as a follower does.
-        wait("the master's readiness", master.is_ready)
+        wait("a master that serves", lambda: master.status("brokerActive") == "true")
         return master
 
 
