@@ -144,6 +144,18 @@ class Recommended(Cluster):
 
         return self._replace_master(elect)
 
+    def fill_masters_disk(self) -> Server:
+        """Lets the master's disk count as full until another replica has taken over."""
+        def allow(broker: Server, percent: int) -> None:
+            self.castor("admin", "updateBrokerConfig", "-b", broker.address, "-k", "diskSpaceWarningLevelRatio",
+                        "-v", percent, "--yes")
+
+        full = self.master()
+        new = self._replace_master(lambda old: allow(old, 1))
+        allow(full, 90)
+        self.heal()
+        return new
+
     def _clients_at(self, broker: Server) -> int:
         """Counts the connections to a broker, and to the proxy of its host."""
         return self.balancer.connections()[broker.ip] + self.balancer.connections(port=self.proxy.port)[broker.ip]

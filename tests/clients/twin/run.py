@@ -1,8 +1,9 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """Gives Castor and Apache RocketMQ the same random programs: run.py [-seed N] [-runs N] [-kinds A,B] [-shrink=false]
 
-Castor's side is the recommended cluster, whose master is switched again and again. proxy/internal/twin has the
-programs, and further flags. CASTOR_BIN names a folder with another binary. A failed run leaves the servers' logs.
+Castor's side is the recommended cluster, whose master is replaced again and again: by a switch, a crash or a full
+disk. Followers then repeat the sends that they have forwarded. proxy/internal/twin has the programs, and further flags.
+CASTOR_BIN names a folder with another binary. A failed run leaves the servers' logs.
 """
 import contextlib
 import json
@@ -64,6 +65,15 @@ def castor_site(directory: Path) -> Iterator[tuple[recommended.Recommended, dict
             "user": user(recommended.USER, recommended.PASSWORD)}
 
 
+def replace_master(cluster: recommended.Recommended, turn: int) -> None:
+    if turn % 3 == 0:
+        cluster.hand_over()
+    elif turn % 3 == 1:
+        cluster.restart()
+    else:
+        cluster.fill_masters_disk()
+
+
 def main(flags: list[str]) -> int:
     exit_on_sigterm()
     directory = Path(tempfile.mkdtemp(prefix="castor-twin-"))
@@ -81,9 +91,9 @@ def main(flags: list[str]) -> int:
             try:
                 search.wait(SWITCH_SECONDS)
             except subprocess.TimeoutExpired:
-                cluster.hand_over()
+                replace_master(cluster, switches)
                 switches += 1
-    print(f"Castor's master was switched {switches} times.")
+    print(f"Castor's master was replaced {switches} times.")
     if search.returncode:
         print(f"The logs are in {directory}.")
     else:
