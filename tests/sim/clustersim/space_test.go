@@ -112,6 +112,9 @@ func (s *sim) keepsLagging(position int64, _ time.Duration) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.retention.spares { // A backlog that outgrew the disk would rightly get sends refused.
+		return len(s.acks) > 0 && s.acks[len(s.acks)-1].Position-position < slices.Min(s.retention.disks)/4
+	}
 	lets := s.retention.disks[0]/segmentSize%2 == 0
 	return lets || position >= margin && !s.deletedBy(position-margin, time.Now())
 }

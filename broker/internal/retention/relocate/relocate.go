@@ -42,16 +42,14 @@ type Service struct {
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	step := func(ctx context.Context) (time.Duration, error) {
-		end := s.LogEnd()
 		if err := s.Step(ctx, t); err != nil {
 			return retryInterval, err
 		}
 		// A follower's report allows sends up to a fixed offset, a few segments ahead. If the copies
 		// passed that offset before the next report, sends would be refused although the follower has
-		// freed as many segments meanwhile. So at most one segment is copied for each report.
-		if s.LogEnd() > end {
-			clock.Pause(ctx, pins.ReportPause)
-		}
+		// freed as many segments meanwhile. So at most one segment is copied for each report. A step that
+		// finds no room pauses too, because it asks for a pass of retention, which wakes it again.
+		clock.Pause(ctx, pins.ReportPause)
 		return journal.Idle, nil
 	}
 	return t.Run(ctx, journal.Job{
