@@ -172,10 +172,12 @@ func (s *Service) carry(ctx context.Context, term *journal.Term, topic string, q
 			if receiver, err = s.receiver(ctx, v, queueID-firstOutbox); err != nil {
 				return err
 			}
-		} else if offset, failure = s.ship(ctx, term, q, offset, receiver); failure == nil || isFinal(failure) {
-			receiver = ""
 		} else {
-			return failure
+			offset, failure = s.ship(ctx, term, q, offset, receiver)
+			if failure != nil && !s.isFinal(ctx, v, queueID-firstOutbox, failure) {
+				return failure
+			}
+			receiver = ""
 		}
 		if invariant.Enabled {
 			stored.checkNext(progress{offset, receiver})
@@ -189,8 +191,15 @@ func (s *Service) carry(ctx context.Context, term *journal.Term, topic string, q
 	return err
 }
 
-// isFinal reports whether a group has refused a whole shipment, or has left the topic's route.
-func isFinal(err error) bool { return hasCode(err, code.NoPermission) || errors.Is(err, errNoRoute) }
+// isFinal reports whether a group has refused a whole shipment, or has left the topic's route for good. A group
+// that is only down still owns its queue, which cannot move without it.
+func (s *Service) isFinal(ctx context.Context, v *view, id int32, failure error) bool {
+	if errors.Is(failure, errNoRoute) {
+		_, err := s.receiver(ctx, v, id)
+		return err == nil
+	}
+	return hasCode(failure, code.NoPermission)
+}
 
 // receiver returns the group that probably owns a logical queue. Any other passes the messages on.
 func (s *Service) receiver(ctx context.Context, v *view, id int32) (string, error) {

@@ -122,6 +122,18 @@ func TestAnUnansweredShipmentGoesToTheSameGroupAgain(t *testing.T) {
 	o.expect("c:2", 0)
 }
 
+func TestAnOwnerThatIsDownGetsItsUnansweredShipmentAgain(t *testing.T) {
+	o := startSender(t)
+	o.due("1")
+	o.lost = true
+	o.expect("b:1", 1)
+	o.lost = false
+	o.groups = []string{"a"} // The name servers have dropped b, and no other group has the queue.
+	o.expect("", 1)
+	o.groups = []string{"c", "b"} // It is back, and has given the queue away.
+	o.expect("b:1", 0)
+}
+
 func TestAGroupThatIsClosedOrGoneKeepsNoShipmentBack(t *testing.T) {
 	o := startSender(t)
 	o.due("1")
@@ -133,6 +145,7 @@ func TestAGroupThatIsClosedOrGoneKeepsNoShipmentBack(t *testing.T) {
 	o.expect("", 1)
 	o.expect("", 1)
 	o.groups = []string{"d"}
+	o.expect("", 1) // It gives c up.
 	o.expect("d:1", 0)
 }
 
