@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -138,6 +140,26 @@ func TestRecallRefusals(t *testing.T) {
 		b.client.ok(code.RecallMessage, recallRequest("T", handle), nil)
 		b.expectTimers(0)
 	}
+}
+
+func TestRecallCoversTheCopiesOfARetriedSend(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, map[string]string{"recallMessageEnable": "true"})
+		sendAfter := func(pause time.Duration, text string) (handle string) {
+			time.Sleep(pause)
+			return b.client.send("T", 0, text, message.PropTimerDelaySec, "60", message.PropUniqueKey, "K").RecallHandle
+		}
+		// An application can also use one message object, and so one id, for several messages.
+		sendAfter(0, "m")
+		sendAfter(20*time.Second, "other")
+		sendAfter(time.Second, "m")
+		handle := sendAfter(3*time.Second, "m")
+		sendAfter(time.Second, "m")
+		b.client.ok(code.RecallMessage, recallRequest("T", handle), nil)
+		time.Sleep(2 * time.Minute)
+		_, got := b.client.pull("G", "T", 0, 0)
+		check.Equal(t, "the messages that arrive", fmt.Sprint(bodies(got)), "[m other m]")
+	})
 }
 
 func TestRetriedTimerSendKeepsItsHandle(t *testing.T) {

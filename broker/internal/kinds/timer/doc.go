@@ -38,6 +38,7 @@
 //	service.go     drives the scheduler during a term
 //	schedule.go    admits a timer message
 //	recall.go      recalls one
+//	retried.go     finds the copies that a client's retries have left of it
 //	roll.go        rolls the timers of a segment that has to go
 //	handover.go    gives timers to another group
 //	java.go        takes timers over from a Java broker and hands them back

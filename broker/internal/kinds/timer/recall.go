@@ -42,6 +42,12 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 				"recall failed, the message is not pending here; a retired broker group may have handed it to another")
 		}
 	}
+	for _, earlier := range s.earlierAttempts(h) {
+		// One that is not pending has been recalled, or is a message that the application has sent before.
+		if _, err := s.cancel(earlier, false); err != nil {
+			return "", err
+		}
+	}
 	return h.UniqueKey, nil
 }
 

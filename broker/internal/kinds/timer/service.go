@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/keywalk"
 	"github.com/castor-mq/castor/store/projection/pins"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/removal"
@@ -42,6 +43,7 @@ type Replication interface {
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
+	WalkKeys(q keywalk.Query, visit func(keywalk.Step) bool) error
 }
 
 // Deps holds the dependencies of a Service.
