@@ -1,6 +1,7 @@
 package compact
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -22,7 +23,9 @@ const (
 	// These are reciprocals of parts of the disk. The file can take 2.5 times the size of its
 	// topics, and its rewrite needs that size once more, so all topics together should stay within
 	// a quarter.
-	topicShare, totalShare, leastShare = 10, 4, 100
+	topicShare, totalShare = 10, 4
+	// Beyond that, each topic can use a small share of a reserve, so that the large ones do not starve it.
+	leastShare, reserveShare = 100, 50
 	// smallMarker is the largest body with which a deletion is accepted whatever it replaces.
 	smallMarker = 1 << 10
 
@@ -32,16 +35,16 @@ const (
 	measureInterval = time.Minute
 )
 
-// sizeLimit returns the limit of a topic, given the size of the other compacted topics. A topic can
-// use a small share whatever those hold. An unknown disk has the size 0.
+// sizeLimit returns the limit of a topic, given the size of the other compacted topics. A configured
+// limit above their common share raises that share, but all topics together still get it only once.
+// An unknown disk has the size 0.
 func sizeLimit(configured, disk, others int64) int64 {
-	switch {
-	case configured > 0:
-		return configured
-	case disk < leastShare:
-		return math.MaxInt64
+	if disk < leastShare {
+		return cmp.Or(configured, math.MaxInt64)
 	}
-	return max(min(disk/topicShare, disk/totalShare-others), disk/leastShare)
+	left := max(configured, disk/totalShare) - others
+	fromReserve := min(disk/leastShare, min(left, 0)+disk/reserveShare)
+	return min(cmp.Or(configured, disk/topicShare), max(left, fromReserve, 1))
 }
 
 // Limiter refuses the sends that would grow a compacted topic beyond its limit.
