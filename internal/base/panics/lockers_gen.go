@@ -250,6 +250,9 @@ var lockers = map[string][]string{
 	"broker/internal/journal/original.go": {
 		"giveUp",
 	},
+	"broker/internal/journal/preface.go": {
+		"AddPreface", "End", "appendPrefaces",
+	},
 	"broker/internal/journal/removal.go": {
 		"admit",
 	},
@@ -320,7 +323,7 @@ var lockers = map[string][]string{
 		"Append", "WhileUnchanged",
 	},
 	"broker/internal/kinds/lmq/attempts.go": {
-		"NoteAck",
+		"IsFirstAck",
 	},
 	"broker/internal/kinds/lmq/checkpoint.go": {
 		"Checkpoint", "Checkpoint.func", "Close", "Install", "Open", "Snapshot", "Snapshot.func", "forget", "load",
@@ -333,6 +336,9 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/kinds/lmq/java.go": {
 		"JavaOffsets", "extents",
+	},
+	"broker/internal/kinds/lmq/keep.go": {
+		"Kept",
 	},
 	"broker/internal/kinds/lmq/leases.go": {
 		"ExpireLeases",
@@ -409,6 +415,9 @@ var lockers = map[string][]string{
 	"broker/internal/kinds/timer/state.go": {
 		"Apply", "Checkpoint", "Checkpoint.func", "Pinned", "Snapshot", "deleteTopic", "footprint", "latestDeliveredMs", "orphaned", "orphans", "pressure", "reset", "takeLeastAdded", "topicOf", "wakeBefore",
 	},
+	"broker/internal/kinds/txn/aside.go": {
+		"hasLaterAttempt", "lenAside",
+	},
 	"broker/internal/kinds/txn/check.go": {
 		"runRound",
 	},
@@ -448,11 +457,17 @@ var lockers = map[string][]string{
 	"broker/internal/metadata/definition/table.go": {
 		"All", "Apply", "ConfigBlocks", "Decode", "Digests", "EachDiffering", "Encode", "Family", "Has", "HasUsers", "MembersBeside", "Names", "Root", "Sum",
 	},
+	"broker/internal/metadata/history/intent.go": {
+		"IntendInLog", "shownRows", "withdraw",
+	},
 	"broker/internal/metadata/history/service.go": {
 		"claim", "takeTurn.func",
 	},
+	"broker/internal/metadata/history/spool.go": {
+		"due", "replace",
+	},
 	"broker/internal/metadata/history/write.go": {
-		"append", "postpone", "storePostponed",
+		"append",
 	},
 	"broker/internal/metadata/meta/adopt.go": {
 		"Adopt",
@@ -524,7 +539,10 @@ var lockers = map[string][]string{
 		"syncStandby",
 	},
 	"broker/internal/observe/alerts/processes.go": {
-		"List", "put",
+		"current", "put",
+	},
+	"broker/internal/observe/alerts/roster.go": {
+		"adopt",
 	},
 	"broker/internal/observe/alerts/watch.go": {
 		"change", "hasLasted",
@@ -553,8 +571,11 @@ var lockers = map[string][]string{
 	"broker/internal/produce/dedup/inherit.go": {
 		"Export", "ForgetTopic", "Inherit",
 	},
+	"broker/internal/produce/dedup/repeats.go": {
+		"add", "check",
+	},
 	"broker/internal/produce/dedup/service.go": {
-		"BeginTerm", "RunMaster", "Stats", "tryAppend",
+		"Append", "BeginTerm", "RunMaster", "Stats", "tryAppend",
 	},
 	"broker/internal/produce/dedup/window.go": {
 		"Apply", "Decode", "Encode", "appended", "applyState", "beginTerm", "find", "now", "original", "start",
@@ -911,7 +932,7 @@ var lockers = map[string][]string{
 		"Dismiss", "Usage", "account", "admit", "relieve",
 	},
 	"proxy/internal/messaging/absence.go": {
-		"checkAbsenceLocked.func", "isFirst", "returnIfGone.func",
+		"checkAbsenceLocked.func", "returnIfGone.func",
 	},
 	"proxy/internal/messaging/amend.go": {
 		"noteReceive",
@@ -939,6 +960,9 @@ var lockers = map[string][]string{
 	},
 	"proxy/internal/messaging/renewal.go": {
 		"brokerOf", "renew", "renewDueLocked.func", "startRenewal", "stopRenewal",
+	},
+	"proxy/internal/messaging/returns.go": {
+		"isFirst", "isRefused", "noteBreak",
 	},
 	"proxy/internal/messaging/session.go": {
 		"end", "findSession", "openSession", "release", "sweep", "terminate",
@@ -977,7 +1001,7 @@ var lockers = map[string][]string{
 		"setElected", "setRegistered",
 	},
 	"proxy/internal/upstream/link.go": {
-		"Broadcast", "Closed", "SetHeartbeat", "attach", "current", "rejoin",
+		"Broadcast", "SetHeartbeat", "attach", "current", "rejoin", "startRejoin",
 	},
 	"proxy/internal/upstream/silence.go": {
 		"Begin", "Begin.func", "End",
@@ -1118,7 +1142,7 @@ var lockers = map[string][]string{
 		"RemoveBefore", "Truncate", "cut", "oldestBefore", "remove",
 	},
 	"store/index/verify.go": {
-		"DropDamaged", "VerifyFrom", "copyLiveSlots", "saveList", "unlistFrom", "verifyFile",
+		"Condemn", "DropDamaged", "VerifyFrom", "copyLiveSlots", "saveList", "unlistFrom", "verifyFile",
 	},
 	"store/internal/coldtier/catalog.go": {
 		"Adopt", "saveCatalog",
