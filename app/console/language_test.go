@@ -142,8 +142,8 @@ func TestServersSentencesAreTranslated(t *testing.T) {
 	}
 }
 
-// buildsCommand matches the calls whose strings are command lines, which have no translation.
-var buildsCommand = regexp.MustCompile(`^cmdline\.Build$|\.With$`)
+// untranslated matches the calls whose strings are command lines or patterns, which have no translation.
+var untranslated = regexp.MustCompile(`^cmdline\.Build$|\.With$|^regexp\.MustCompile$`)
 
 // stringsIn returns the strings of the declarations of some names, and of assignments to them.
 func stringsIn(t *testing.T, glob string, names []string) (literals []string) {
@@ -160,8 +160,8 @@ func stringsIn(t *testing.T, glob string, names []string) (literals []string) {
 		}
 		_, imported := n.(*ast.ImportSpec)
 		call, isCall := n.(*ast.CallExpr)
-		isCommand := isCall && buildsCommand.MatchString(types.ExprString(call.Fun))
-		return !imported && !isCommand
+		isCode := isCall && untranslated.MatchString(types.ExprString(call.Fun))
+		return !imported && !isCode
 	}
 	for _, path := range check.Must(filepath.Glob("../../" + glob)) {
 		if strings.HasSuffix(path, "_test.go") {
