@@ -114,7 +114,11 @@ func (t *tool) printMisses(list []adminclient.BrokerMiss, footer func()) {
 	tb := t.table("%-20v  %-24v  %-24v  %-6v  %-12v  %-12v  %-10v  %-13v  %v",
 		"#Broker", "#Group", "#Topic", "#Queue", "#First Offset", "#Last Offset", "#Count", "#Reason", "#Time")
 	for _, m := range list {
-		tb.add(m.Broker, m.Group, m.Topic, m.QueueID, m.Begin, m.End-1, m.CountText(), string(m.Reason),
+		var count any = m.CountText()
+		if t.wantsJSON() {
+			count = m.Count
+		}
+		tb.add(m.Broker, m.Group, m.Topic, m.QueueID, m.Begin, m.End-1, count, string(m.Reason),
 			t.formatTime(m.TimeMs, layoutSeconds, "N/A"))
 	}
 	tb.end(footer)
