@@ -127,7 +127,7 @@ func servers(c *cluster) {
 	c.must("updateBrokerConfig -b $BROKER -k enableSplitRegistration -v true", `enableSplitRegistration: no effect`)
 	c.refused("updateBrokerConfig -b $BROKER -k fileReservedTme -v 1", `did you mean fileReservedTime`)
 	c.refused("updateBrokerConfig -b $BROKER -k brokerConfigPath -v x", `CODE: 16 `)
-	c.must("status", `acknowledged means: one broker has the message, in memory`)
+	c.must("status", `acknowledged means: one broker has the message, on disk`)
 	c.must("haStatus -b $BROKER", `(?m)^#MasterAddr\t$BROKER\n#MasterCommitLogMaxOffset\t[1-9]\d*\n#SlaveNum\t0\n`)
 	c.must("switchTimerEngine -b $BROKER -e F", `^switchTimerEngine to FILE_TIME_WHEEL success, $BROKER\n$`)
 	c.refused("switchTimerEngine -c DefaultCluster -e R", `CODE: 29 `)
