@@ -79,6 +79,7 @@ func TestDefaultsAreJavas(t *testing.T) {
 		"allAckInSyncStateSet":    "Java's default loses acknowledged messages",
 		"flushDiskType":           "Java's default loses acknowledged messages",
 		"cleanFileForciblyEnable": "Java's default deletes unread messages",
+		"lockInStrictMode":        "Java's default can give a queue to two orderly consumers",
 		"inSyncReplicas":          "0 lets a SYNC_MASTER wait for its slave",
 
 		"haMaxTimeSlaveNotCatchup":        "a replica that lags holds up producers, who give up after 3 s",
