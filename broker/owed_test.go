@@ -39,6 +39,17 @@ var applicationsOnASmallDisk = map[string]catalogued{
 		s.isBusy()
 		s.run(body.ConsumeActively, fetchesAll, s.name)
 	}},
+	"PullConsumerIsStuck": {start: func(s *service) {
+		s.define(func(*body.SubscriptionGroupConfig) {})
+		s.run(body.ConsumeActively, func(i *instance) {
+			fetchesAll(i)
+			if s.minute < 2 {
+				consumesAll(i)
+			}
+		}, s.name)
+		s.at(3, func() { s.produce(5) })
+		s.at(crowdedMinutes, func() { check.Equal(s.t, "what it has not committed", len(s.readable(s.name)), 5) })
+	}},
 	"OrderedQueueIsStuck": {start: func(s *service) {
 		for minute := range crowdedMinutes / 2 {
 			s.at(minute+1, func() { s.produce(1) })

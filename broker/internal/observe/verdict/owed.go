@@ -8,6 +8,10 @@ import (
 
 var missing, deadLetters = alertrule.Named(adminext.MessagesMissed), alertrule.Named(adminext.DeadLetters)
 
+// maxBuffered is twice what the clients fetch of a queue ahead of their application, by default. A pull consumer
+// that is further ahead of its offset keeps its offsets elsewhere.
+const maxBuffered = 2000
+
 // EachOwed calls f for each queue in which the deletion of a message would raise an alert, with the offset of
 // the oldest such message. A group that has had no consumer for keepMs is owed nothing. It does not need AgeMs.
 func EachOwed(g *Group, keepMs int64, f func(p *kind.Position, from int64)) {
@@ -19,6 +23,9 @@ func EachOwed(g *Group, keepMs int64, f func(p *kind.Position, from int64)) {
 		for k := range t.Positions {
 			p := &t.Positions[k]
 			from := max(p.Owed, p.Popped)
+			if p.Started && p.Owed-p.Committed <= maxBuffered { // After a restart, the consumer needs these again.
+				from = min(from, max(p.Committed, p.Popped))
+			}
 			if p.Leased > 0 {
 				from = min(from, p.OldestLease)
 			}
