@@ -16,8 +16,9 @@ import (
 
 // A loss can take every trace of a consumer group whose members go on running, and at a deletion the master may have
 // none yet. So both mark the queues, and a group without an offset in a queue inherits its doubt from the mark. One
-// note marks all queues with the log offset of a loss. A deletion gives each queue the doubt of note.AnyGroup. A mark ends
-// when those members have had the time to return. It would later send back new groups that choose their own offsets.
+// note marks all queues with the log offset of a loss. A deletion gives each queue the doubt of anyGroup. A mark ends
+// when those members have had the time to return. It would later send back new groups that choose their own
+// offsets.
 
 // markLifetime is far longer than any client takes to connect again.
 const markLifetime = 10 * time.Minute
