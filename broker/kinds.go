@@ -154,7 +154,7 @@ func startLMQs(b *Broker) kind.Service {
 func startLiteTopics(b *Broker) kind.Service {
 	b.lite = lite.New(lite.Deps{
 		Env: b.leasing, Offsets: b.offsets, Table: b.derived.lmqs, Appender: b.derived.lmqAppender,
-		Lifetime: b.liteLifetime,
+		Lifetime: b.liteLifetime, Copies: b.waiting,
 	})
 	return kind.Service{Master: b.lite, Progress: b.lite.Progress, Owes: b.lite.Owes}
 }

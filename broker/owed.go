@@ -8,7 +8,11 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/owed"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/store/queue"
 )
+
+// maxLiteBacklogs bounds the memory and the time that the backlogs of lite topics take.
+const maxLiteBacklogs = 100_000
 
 func startOwed(b *Broker) kind.Service {
 	b.owed = owed.New(owed.Deps{
@@ -25,6 +29,7 @@ func (b *Broker) keep() time.Duration { return retentionOf(b.retentionInForce())
 // backlogs lists the messages whose loss would raise an alert.
 func (b *Broker) backlogs() (list []owed.Backlog) {
 	survey := b.inspector.Surveys.Exact(nil)
+	liteRoom := maxLiteBacklogs
 	keepMs := b.keep().Milliseconds()
 	for _, group := range survey.Groups {
 		config := b.meta.Group(group)
@@ -39,6 +44,12 @@ func (b *Broker) backlogs() (list []owed.Backlog) {
 				list = append(list, owed.Backlog{Queue: p.Queue, From: from, Group: group, InPlace: inPlace})
 			}
 		})
+		if facts.Holds(keepMs) {
+			b.lite.EachBacklog(group, liteRoom, func(q *queue.Queue, from int64) {
+				list = append(list, owed.Backlog{Queue: q, From: from, Group: group})
+				liteRoom--
+			})
+		}
 	}
 	return list
 }

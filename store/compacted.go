@@ -54,7 +54,8 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 	passed := p.Next
 	looked := 0
 	lost, err := s.eachSurvivor(q, p.Next, next, func(v *message.View) bool {
-		if v.QueueOffset() >= next {
+		offset := offsetIn(q, v)
+		if offset >= next {
 			return false
 		}
 		looked++
@@ -68,7 +69,7 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 			matches = !full && f.Props(v.Properties())
 		}
 		if full {
-			next = v.QueueOffset()
+			next = offset
 			return false
 		}
 		p.LastPhy = v.PhyOffset()
@@ -77,7 +78,7 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 			p.Count++
 			p.bytes = len(p.records)
 		}
-		passed = v.QueueOffset() + 1
+		passed = offset + 1
 		return true
 	})
 	if err != nil { // The reader gets what precedes an unreadable survivor, and then waits there.
@@ -111,7 +112,7 @@ func (s *Store) survivorFrom(q *queue.Queue, offset int64) (survivor, error) {
 	_, err := s.eachSurvivor(q, offset, to, func(v *message.View) bool {
 		tags := units.HashTags(v.Properties().Lookup(message.PropTags))
 		unit := queue.Unit{Phy: v.PhyOffset(), Size: int32(v.Size()), Tags: tags}
-		found = survivor{unit, v.QueueOffset(), v.StoreTimestamp()}
+		found = survivor{unit, offsetIn(q, v), v.StoreTimestamp()}
 		return false
 	})
 	return found, err

@@ -125,9 +125,10 @@ func (s *Store) read(p *Plan, q *queue.Queue, offset int64, lim Limits, f Filter
 		p.Status = OffsetOverflowOne
 	case offset > p.Max:
 		p.Status, p.Next = OffsetOverflowBadly, p.Max
-	case q.IsView():
-		return s.collect(p, q, lim, s.withoutHidden(p, q, f), hot)
 	default:
+		if q.IsView() {
+			f = s.withoutHidden(p, q, f)
+		}
 		if horizon, _, ok := s.compacted(q); ok {
 			return s.collectCompacted(p, q, horizon, lim, f, hot)
 		}

@@ -80,6 +80,14 @@ func (s *Store) eachSurvivor(q *queue.Queue, from, below int64, f func(*message.
 	return lost, nil
 }
 
+// offsetIn returns the offset of a record in q. That of a light message queue is among its properties.
+func offsetIn(q *queue.Queue, v *message.View) int64 {
+	if q.IsView() {
+		return rocketmq.OffsetInLMQ(v, q.Topic)
+	}
+	return v.QueueOffset()
+}
+
 // putCopyKeys adds the keys of the unread message in a record of copies.Topic to the index.
 func putCopyKeys(keys *index.Index, at int64, v *message.View) {
 	var original message.View

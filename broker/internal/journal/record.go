@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -62,7 +63,8 @@ func (j *Journal) ReadMessage(offset int64, mayBlock bool, v *message.View) (boo
 }
 
 func (j *Journal) readMessage(asker *limits.Owner, offset int64, mayBlock bool, v *message.View) (bool, error) {
-	if !mayBlock && !j.store.Log.Hot(offset) {
+	isHot := j.store.Log.Hot(offset) && offset >= j.store.Log.Min() // A copy lies elsewhere.
+	if !mayBlock && !isHot {
 		return false, brokerapi.ErrColdRead
 	}
 	_, err := j.store.Record(offset, nil, v)
@@ -116,7 +118,25 @@ func (j *Journal) isQueued(v *message.View, mayBlock bool) (bool, error) {
 	if errors.Is(err, store.ErrColdUnavailable) {
 		return false, err
 	}
-	return err == nil && unit.Phy == v.PhyOffset(), nil
+	if err == nil && unit.Phy == v.PhyOffset() {
+		return true, nil
+	}
+	return j.isInLiteTopic(v), nil
+}
+
+// isInLiteTopic reports whether a record has outlived its segment, and its place in its parent's queue, as the
+// copy that a lite topic has. It may block.
+func (j *Journal) isInLiteTopic(v *message.View) (found bool) {
+	if v.PhyOffset() >= j.store.Log.Min() {
+		return false
+	}
+	rocketmq.EachLMQ(v, func(name []byte, offset int64) {
+		if q := j.store.Queues.Get(string(name), 0); q != nil && !found {
+			unit, err := j.store.Unit(q, offset)
+			found = err == nil && unit.Phy == v.PhyOffset()
+		}
+	})
+	return found
 }
 
 // EachDeletedTopic calls f for the topics that a record deletes.

@@ -59,7 +59,7 @@ func newFixture(t *testing.T, source string) *fixture {
 		Kept: f.Waiting,
 		Env:  b.Env, State: leases, Sessions: sessions, Offsets: b.Offsets,
 	})
-	f.lite = lite.New(lite.Deps{Env: b.Env, Table: table, Offsets: b.Offsets})
+	f.lite = lite.New(lite.Deps{Env: b.Env, Table: table, Offsets: b.Offsets, Copies: b.Waiting})
 	b.Journal.Register("pop", f.pops)
 	b.Journal.Register("lite topics", f.lite)
 	b.Start()

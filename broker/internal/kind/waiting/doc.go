@@ -21,6 +21,7 @@
 //	service.go  the pin, and the reading of a message
 //	unread.go   what differs for the messages of topics with keep.unread
 //	deleted.go  what differs again once such a topic is deleted
+//	lite.go     what differs for lite topics
 //	move.go     the two steps
 //	share.go    the part of the disk that the messages may take
 //	owners.go   who has taken it

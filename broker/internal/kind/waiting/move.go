@@ -94,6 +94,9 @@ func (s *Service) CopyUnread(ctx context.Context, t *journal.Term, list []Queue,
 			err = cmp.Or(err, m.moveQueue(ctx, w))
 		}
 	}
+	if floor := s.copyFloor(); floor > s.Table.releasedBelow() { // The table forgets deleted copies only at a mark.
+		err = cmp.Or(err, m.append(&entry{offset: floor}), m.flush())
+	}
 	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
 	if m.uncopied > 0 {
 		s.Removals.Record("unread messages", removal.Space, "messages are too large to be copied; "+
@@ -122,7 +125,7 @@ func (m *mover) end() {
 func (m *mover) watch(list []Queue) {
 	for _, w := range list {
 		if w.Unread {
-			m.topics = append(m.topics, w.Topic)
+			m.topics = append(m.topics, parentOf(w.Topic))
 		}
 	}
 	m.topics = slices.Compact(m.topics)

@@ -104,6 +104,7 @@ func (t *Table) applyChanges(record []byte) (changed bool, err error) {
 	err = state.Each(record, func(c state.Change) error {
 		switch c.Kind {
 		case state.KindTopicDelete:
+			changed = t.dropLite(c.Topic) || changed
 			changed = t.toggleDeleted(c.Topic, 0, func(int64) bool { return true }) || changed
 		case state.KindRestoredPut:
 			changed = t.toggleDeleted(c.Topic, deletedBit, state.DecodeRanges(c.Data).Contains) || changed
@@ -159,7 +160,7 @@ func (t *Table) unreadTopics() map[string]bool {
 	topics := map[string]bool{}
 	for k := range t.runs {
 		if k.isUnread() {
-			topics[k.topic] = true
+			topics[parentOf(k.topic)] = true
 		}
 	}
 	return topics

@@ -20,7 +20,7 @@ func (s *Service) horizonOf(parent string) horizon {
 	}
 	for _, q := range queues {
 		expired, emptied := s.Tables.Hidden(parent, q.ID)
-		hides = hides || expired > 0 || emptied > 0
+		hides = hides || max(expired, emptied) > q.Min() // Copies may precede the first unit, and be visible.
 	}
 	if !hides {
 		return horizon{}

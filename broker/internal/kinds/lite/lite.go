@@ -12,6 +12,8 @@
 // subscribes to it, has an offset in it or matches it by wildcard. An ordinary consumer group must
 // also have been idle for the expiry time (pulled.go). Subscriptions outlast the expiry.
 //
+// A lack of space spares what the lite topics owe (owed.go). A pop then reads the copies.
+//
 // The table calls the service under its own lock, so master.mu is never held over a call of the table.
 //
 // Java: PopLiteMessageProcessor, LiteSubscriptionRegistryImpl, LiteEventDispatcher, LiteManagerProcessor.
@@ -28,6 +30,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kind/waiting"
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/remoting/body"
@@ -49,6 +52,8 @@ type Deps struct {
 	Table    *lmq.Table
 	Appender *lmq.Appender
 	Offsets  *offset.Service
+	// Copies has the messages that a lack of space has moved out of their segments.
+	Copies *waiting.Service
 	// Lifetime returns meta.LiteMinutes and minLiteTTl as they apply during a grace. It may be nil.
 	Lifetime func(*body.TopicConfig) (minutes, minMs int64)
 }
@@ -64,6 +69,7 @@ type Service struct {
 // New returns a service that the caller must register with the journal, before the store runs.
 func New(d Deps) *Service {
 	s := &Service{Deps: d}
+	d.Table.FirstCopy = d.Copies.Table.FirstCopy
 	d.Table.Ready = func(group lmq.GroupKey, clientID string) {
 		if m := s.master.Load(); m != nil {
 			m.wake(clientKey{group, clientID})
@@ -110,6 +116,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 	m := s.master.Load()
+	s.Table.OfferCopies()
 	m.polls.Run(ctx, s.Table.ExpireLeases, journal.Job{
 		Step: m.sweep, Delay: sweepInterval,
 		Log: s.Log.Warn, Failure: "cannot remove inactive lite consumers or expired lite topics; will retry",

@@ -35,7 +35,7 @@ func newFixture(t *testing.T) *fixture {
 	b := brokertest.New(t, nil, table)
 	table.Attach(b.Store, b.Clock, nil)
 	b.Journal.Redirect(lmq.NewAppender(table, b.Store))
-	f := &fixture{b, t, New(Deps{Env: b.Env, Table: table, Offsets: b.Offsets})}
+	f := &fixture{b, t, New(Deps{Env: b.Env, Table: table, Offsets: b.Offsets, Copies: b.Waiting})}
 	b.Journal.Register("lite topics", f.service)
 	b.Start()
 	b.PutTopic("P", 1, func(t *body.TopicConfig) { t.Attributes["message.type"] = "LITE" })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kind/waiting"
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -119,6 +120,9 @@ func (p *pop) read(c *lmq.Claim) error {
 		switch {
 		case errors.Is(err, vfs.ErrWouldBlock):
 			return brokerapi.ErrColdRead
+		case errors.Is(err, queue.ErrRange) && p.hasCopy(c):
+			units[0] = queue.Unit{Phy: waiting.Gone}
+			n = 1
 		case errors.Is(err, queue.ErrRange): // The lite topic was trimmed or deleted.
 			p.skipped++
 			return nil
@@ -137,12 +141,12 @@ func (p *pop) read(c *lmq.Claim) error {
 
 // readMessage adds the message at the End of a claim, unless it is lost, expired, hidden or spent.
 func (p *pop) readMessage(c *lmq.Claim, u queue.Unit) (err error) {
-	if u.Filler() || p.m.Store.Deleted(u.Phy) || c.IsSpent(c.End, p.maxAttempts, p.repeating) {
+	if c.IsSpent(c.End, p.maxAttempts, p.repeating) {
 		p.skipped++
 		return nil
 	}
 	var v message.View
-	p.scratch, err = p.m.Journal.TryOriginal(u.Phy, p.Call.MayBlock, p.scratch, &v)
+	err = p.readRecord(c, u, &v)
 	if errors.Is(err, journal.ErrDamaged) && c.Owes(c.End) {
 		if p.damaged == nil {
 			p.damaged = map[int]int64{}
@@ -167,4 +171,28 @@ func (p *pop) readMessage(c *lmq.Claim, u queue.Unit) (err error) {
 	p.records = append(p.records, v.Bytes()...)
 	c.Messages = append(c.Messages, c.End)
 	return nil
+}
+
+// readRecord reads the message at the End of a claim from the log, or else from its copy. Its errors are those
+// of journal.TryOriginal.
+func (p *pop) readRecord(c *lmq.Claim, u queue.Unit, v *message.View) (err error) {
+	isCopied := u.Phy < p.m.CommitLog.Min() && p.hasCopy(c)
+	switch {
+	case isCopied && !p.Call.MayBlock:
+		return brokerapi.ErrColdRead
+	case isCopied:
+		q := p.m.Table.Reader(rocketmq.LiteQueue(p.Parent, c.Name))
+		p.scratch, err = p.m.Copies.ReadUnread(q, c.End, p.scratch, v)
+	case u.Phy == waiting.Gone || u.Filler() || p.m.Store.Deleted(u.Phy):
+		return journal.ErrExpired
+	default:
+		p.scratch, err = p.m.Journal.TryOriginal(u.Phy, p.Call.MayBlock, p.scratch, v)
+	}
+	return err
+}
+
+// hasCopy reports whether the message at the End of a claim has a copy.
+func (p *pop) hasCopy(c *lmq.Claim) bool {
+	from, to := p.m.Copies.Span(rocketmq.LiteQueue(p.Parent, c.Name), 0, c.End)
+	return from < to
 }

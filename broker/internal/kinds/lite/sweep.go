@@ -31,7 +31,7 @@ func (m *master) sweep(ctx context.Context) (_ time.Duration, err error) {
 	if err == nil && now.Sub(m.lastExpiry) >= milliseconds(c.LiteTtlCheckInterval) {
 		m.lastExpiry = now
 		if err = m.passExpired(ctx); err == nil {
-			err = m.expire(ctx)
+			err = m.Copies.WithoutCopying(func() error { return m.expire(ctx) })
 		}
 	}
 	return sweepInterval, err

@@ -37,15 +37,15 @@ func (c *Claim) Finish() (passed int64) {
 }
 
 // overtaken reports whether a link is the offset of a started group, and the queue begins after it.
-func (m *memory) overtaken(id slot, l *link) bool {
-	return l.offset < m.entries.at(id).min && m.groupsByID[l.owner] != nil &&
-		started(l.offset, m.leases[readerKey{id, l.owner}].lastPopTime())
+func (t *Table) overtaken(id slot, l *link) bool {
+	return t.groupsByID[l.owner] != nil && l.offset < t.firstFor(id, l.offset) &&
+		started(l.offset, t.leases[readerKey{id, l.owner}].lastPopTime())
 }
 
 // uncounted reports whether a queue has an overtaken group.
-func (m *memory) uncounted(id slot) bool {
-	for l := range m.linksOf(id) {
-		if m.overtaken(id, l) {
+func (t *Table) uncounted(id slot) bool {
+	for l := range t.linksOf(id) {
+		if t.overtaken(id, l) {
 			return true
 		}
 	}
@@ -71,7 +71,7 @@ func (t *Table) ClaimOvertaken(parent string, limit int) (claims map[GroupKey][]
 			leased := l != nil && l.deadline > t.clock.Ms()
 			if !claimed && !leased {
 				c := t.claim(id, g)
-				c.End = e.min
+				c.End = t.firstFor(id, link.offset)
 				claims[g.GroupKey] = append(claims[g.GroupKey], c)
 				n++
 			}

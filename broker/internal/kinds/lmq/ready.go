@@ -40,12 +40,13 @@ func Matches(pattern, name string) bool {
 }
 
 // available reports whether a group has unread messages in a queue, and no batch in flight.
-func (m *memory) available(id slot, g *group) bool {
+func (t *Table) available(id slot, g *group) bool {
 	k := readerKey{id, g.id}
-	if _, claimed := m.claimed[k]; claimed || max(m.offsetOf(id, g), m.entries.at(id).min) >= m.entries.at(id).next {
+	offset := t.offsetOf(id, g)
+	if _, claimed := t.claimed[k]; claimed || max(offset, t.firstFor(id, offset)) >= t.entries.at(id).next {
 		return false
 	}
-	l := m.leases[k]
+	l := t.leases[k]
 	return l == nil || l.index < 0
 }
 
@@ -138,17 +139,17 @@ type Claim struct {
 	leaseEnd int64
 }
 
-func (m *memory) claim(id slot, g *group) Claim {
-	e := m.entries.at(id)
+func (t *Table) claim(id slot, g *group) Claim {
+	e := t.entries.at(id)
 	k := readerKey{id, g.id}
-	m.claimed[k] = struct{}{}
+	t.claimed[k] = struct{}{}
 	c := Claim{Item: Item{
-		Name: e.name, Created: e.created, Offset: m.offsetOf(id, g), PopTime: m.leases[k].lastPopTime(),
+		Name: e.name, Created: e.created, Offset: t.offsetOf(id, g), PopTime: t.leases[k].lastPopTime(),
 	}}
-	c.From = max(c.Offset, e.min)
+	c.From = max(c.Offset, t.firstFor(id, c.Offset))
 	c.To = e.next
 	c.key = k
-	if l := m.leases[k]; l != nil {
+	if l := t.leases[k]; l != nil {
 		c.held = slices.Clone(l.held)
 		c.leaseEnd = l.end
 	}
@@ -253,7 +254,7 @@ func (t *Table) ClaimAgain(who Consumer, attempt string) (claims []Claim) {
 				end = h.offset + 1
 			}
 		}
-		if end > t.entries.at(l.key.queue).min {
+		if end > t.firstFor(l.key.queue, l.held[0].offset) {
 			claim := t.claim(l.key.queue, g)
 			claim.To = end
 			claims = append(claims, claim)

@@ -141,15 +141,16 @@ func (p Progress) Next() int64 { return max(p.Offset, p.Min) }
 func (p Progress) Lag() int64 { return max(0, p.End-p.Next()) }
 
 // progress returns the progress of g, which may be nil.
-func (m *memory) progress(id slot, g *group) Progress {
-	e := m.entries.at(id)
+func (t *Table) progress(id slot, g *group) Progress {
+	e := t.entries.at(id)
 	p := Progress{Name: e.name, Created: e.created, Offset: NoOffset, Min: e.min, End: e.next}
 	p.LastMs = int64(e.lastSecond) * 1000
 	if g == nil {
 		return p
 	}
-	p.Offset = m.offsetOf(id, g)
-	if l := m.leases[readerKey{id, g.id}]; l != nil {
+	p.Offset = t.offsetOf(id, g)
+	p.Min = t.firstFor(id, p.Offset)
+	if l := t.leases[readerKey{id, g.id}]; l != nil {
 		for _, h := range l.held {
 			if h.flags&(delivered|acked) == delivered {
 				p.InFlight++
@@ -198,8 +199,11 @@ func (m *memory) isBehind(id slot, g *group) bool {
 func (t *Table) EachBehind(k GroupKey, pattern string, f func(Progress)) {
 	t.scan(k.Parent, func(id slot, e *entry) {
 		g := t.groups[k]
-		if e.min < e.next && t.isBehind(id, g) && t.reads(id, g, pattern) {
-			f(t.progress(id, g))
+		if !t.isBehind(id, g) || !t.reads(id, g, pattern) {
+			return
+		}
+		if p := t.progress(id, g); p.Min < p.End {
+			f(p)
 		}
 	})
 }
@@ -207,7 +211,8 @@ func (t *Table) EachBehind(k GroupKey, pattern string, f func(Progress)) {
 // Expired returns up to limit items for an Expire: the lite topics of a parent whose last message was
 // stored before a time and that nobody has yet to read. A message counts as read once it has left the
 // log, or once one group has consumed it and no other group that reads the lite topic still needs it.
-// A lite topic stays until its overtaken groups have been moved on.
+// A lite topic stays until its overtaken groups have been moved on, and while it has copies, which the next one
+// of its name would take for its own.
 // patterns holds those of the parent's wildcard groups, by group. pulled holds the lowest offset of the
 // ordinary groups by lite topic, or NoOffset for one that must stay.
 func (t *Table) Expired(parent string, beforeMs int64, patterns map[string]string, pulled map[string]int64,
@@ -226,7 +231,7 @@ func (t *Table) Expired(parent string, beforeMs int64, patterns map[string]strin
 		if !expired && hasReader {
 			expired = t.consumed(id, parent, patterns)
 		}
-		if expired {
+		if expired && !t.hasCopies(id) {
 			items = append(items, Item{Name: e.name, Created: e.created, Offset: e.min, End: e.next})
 		}
 	})

@@ -50,6 +50,8 @@ type Table struct {
 	// Ready is told that a client may have something to take, or any client of the group if the id
 	// is empty. It is called under the table's lock and may be nil.
 	Ready func(group GroupKey, clientID string)
+	// FirstCopy is waiting.Table.FirstCopy. It is called under the table's lock and may be nil.
+	FirstCopy func(queue string, offset, logStart int64) int64
 
 	// These are nil until Attach.
 	arrived  ArrivedFunc
@@ -66,8 +68,9 @@ type Table struct {
 
 	mu sync.Mutex
 	memory
-	clock clock.Steady // It counts from Attach.
-	op    Op           // scratch
+	logStart int64        // as of the last trim
+	clock    clock.Steady // It counts from Attach.
+	op       Op           // scratch
 }
 
 // memory is the part of a Table that Open and Install replace.

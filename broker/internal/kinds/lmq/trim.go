@@ -44,6 +44,9 @@ func (t *Table) RunTrim(ctx context.Context, clk clock.Clock, log *zap.Logger, r
 // trim drops the units of the messages below a log offset. Until then a read finds those units, and
 // skips their messages.
 func (t *Table) trim(ctx context.Context, floor int64, deleted func(phy int64) bool) error {
+	t.mu.Lock()
+	t.logStart = floor
+	t.mu.Unlock()
 	for from := slot(1); from != none; {
 		var err error
 		from, err = t.trimSome(from, floor, deleted)

@@ -45,8 +45,7 @@ func (c *Catalog) StaysWhileOwed(topic string) (stays, inPlace bool) {
 	if t == nil || rocketmq.IsLMQ(topic) || c.IsSystemTopic(topic) {
 		return false, false
 	}
-	hasOwnRules := rocketmq.IsCompacted(t.Attributes) || t.Attributes[MessageTypeAttribute] == "LITE"
-	return !hasOwnRules, rocketmq.IsBatchCQ(t.Attributes) || c.QueueMapping(topic) != nil
+	return !rocketmq.IsCompacted(t.Attributes), rocketmq.IsBatchCQ(t.Attributes) || c.QueueMapping(topic) != nil
 }
 
 // topicPut returns the changes that store a topic whose attributes may be new.

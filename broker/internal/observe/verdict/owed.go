@@ -12,10 +12,14 @@ var missing, deadLetters = alertrule.Named(adminext.MessagesMissed), alertrule.N
 // that is further ahead of its offset keeps its offsets elsewhere.
 const maxBuffered = 2000
 
+// Holds reports whether a lack of space spares what the group is owed: its misses would raise an alert, and it
+// has had a consumer within keepMs.
+func (g *Group) Holds(keepMs int64) bool { return g.raises(&missing) && g.NowMs-g.UntilMs <= keepMs }
+
 // EachOwed calls f for each queue in which the deletion of a message would raise an alert, with the offset of
 // the oldest such message. A group that has had no consumer for keepMs is owed nothing. It does not need AgeMs.
 func EachOwed(g *Group, keepMs int64, f func(p *kind.Position, from int64)) {
-	if !g.raises(&missing) || g.NowMs-g.UntilMs > keepMs {
+	if !g.Holds(keepMs) {
 		return
 	}
 	for i := range g.Topics {

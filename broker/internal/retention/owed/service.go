@@ -218,7 +218,11 @@ func (m *master) measure(ctx context.Context, list []Backlog) (sizes []size, _ e
 		if err != nil {
 			return nil, fmt.Errorf("measure the backlog of %s: %w", b.Queue.Topic, err)
 		}
-		sizes = append(sizes, size{b.Queue.Topic, b.Group, bytes})
+		topic := b.Queue.Topic
+		if parent, _, isLite := rocketmq.SplitLiteQueue(topic); isLite {
+			topic = parent
+		}
+		sizes = append(sizes, size{topic, b.Group, bytes})
 	}
 	m.meters = meters
 	return sizes, nil
