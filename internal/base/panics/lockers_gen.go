@@ -262,6 +262,9 @@ var lockers = map[string][]string{
 	"broker/internal/kind/kind.go": {
 		"AwaitDeliveries",
 	},
+	"broker/internal/kind/waiting/lite.go": {
+		"FirstCopy", "WithoutCopying", "dropLite",
+	},
 	"broker/internal/kind/waiting/move.go": {
 		"CopyUnread", "Vacate", "beginMove",
 	},
@@ -356,7 +359,7 @@ var lockers = map[string][]string{
 		"applyChange", "applyMessage", "start",
 	},
 	"broker/internal/kinds/lmq/trim.go": {
-		"trimSome",
+		"trim", "trimSome",
 	},
 	"broker/internal/kinds/lmq/view.go": {
 		"Bounds", "Queue", "Read", "ReadClaimed", "existing", "forget", "readAndUnlock",
