@@ -373,13 +373,19 @@ func (b *Board) MaySend(end int64) bool {
 }
 
 // MayProgress is MaySend for the offsets, locks and leases of consumers. They may add a quarter of a
-// segment after sends have stopped, wherever that was.
+// segment after sends have stopped, wherever that was. They have no limit while only they can free a disk.
 func (b *Board) MayProgress(end, segmentSize int64) bool {
 	if b.MaySend(end) {
 		return true
 	}
 	b.stoppedAt.CompareAndSwap(0, end)
-	return end < b.stoppedAt.Load()+segmentSize/progressShare
+	return end < b.stoppedAt.Load()+segmentSize/progressShare || b.awaitsConsumers()
+}
+
+// awaitsConsumers reports whether a replica is short of space, and may not delete its oldest segment because
+// that has messages which are owed.
+func (b *Board) awaitsConsumers() bool {
+	return slices.ContainsFunc(b.Rooms(), func(r Room) bool { return r.Short > 0 && b.Spare.Load() <= r.Start })
 }
 
 func (b *Board) lowerLocked(room Room) {

@@ -188,3 +188,17 @@ func TestBoardAssertsItsInvariants(t *testing.T) {
 		})
 	}
 }
+
+func TestConsumersMayAlwaysFreeTheDiskThatTheirBacklogHolds(t *testing.T) {
+	const segment = 1000
+	b := NewBoard(clock.Real{})
+	b.Post(Room{Capacity: 50 * segment, Limit: 50 * segment, Stop: 50 * segment, Short: 2 * segment}, nil)
+	b.MayProgress(50*segment, segment)
+	if !b.MayProgress(51*segment, segment) {
+		t.Error("an offset is refused, although no segment can go without it")
+	}
+	b.Spare.Store(segment)
+	if b.MayProgress(51*segment, segment) {
+		t.Error("an offset takes the room of the copies, although the oldest segment is granted")
+	}
+}

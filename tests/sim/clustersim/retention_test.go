@@ -24,7 +24,9 @@ type retention struct {
 	disks        []int64 // It holds the size of each replica's disk.
 	maxUsedRatio int     // It is diskMaxUsedSpaceRatio.
 	cold         bool
-	spares       bool // cleanFileForciblyEnable has its default, so a lack of space deletes nothing that is owed.
+	// spares leaves cleanFileForciblyEnable at its default, so a lack of space deletes nothing that is owed. The
+	// load fills a disk within a few commits of its consumers. So it may be refused, until they have caught up.
+	spares bool
 
 	// timerPercent is the part of the largest disk that the producer of long timers asks for. It gets
 	// less if the broker refuses.

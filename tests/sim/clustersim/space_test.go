@@ -47,7 +47,7 @@ func (s *sim) watchDisksLocked() {
 		isSmallest := b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
 			b.disk.size == slices.Min(s.retention.disks)
 		isOutgrown := isSmallest && s.retention.crowded
-		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended || isOutgrown {
+		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended || isOutgrown || s.retention.spares {
 			continue
 		}
 		s.expectLocked(retentionGoesOn, time.Since(b.hadRoom) < overflowTime,
@@ -94,7 +94,7 @@ func (s *sim) checkRoomLocked(m *sent) {
 		start := f.replica.disk.start()
 		held = held || f.mayBeLost && f.replica == s.view.lastMaster && f.position-f.position%segmentSize == start
 	}
-	if !held && s.load.filled.Load() && time.Now().After(s.bucket.drained) {
+	if !held && !s.retention.spares && s.load.filled.Load() && time.Now().After(s.bucket.drained) {
 		s.expectLocked(loadIsNotRefused, !full, "%s is refused %v", m.name, m.Request)
 	}
 }
@@ -112,8 +112,8 @@ func (s *sim) keepsLagging(position int64, _ time.Duration) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.retention.spares { // A backlog that outgrew the disk would rightly get sends refused.
-		return len(s.acks) > 0 && s.acks[len(s.acks)-1].Position-position < slices.Min(s.retention.disks)/4
+	if s.retention.spares { // Its backlog would otherwise stop the producers for good.
+		return !s.load.filled.Load()
 	}
 	lets := s.retention.disks[0]/segmentSize%2 == 0
 	return lets || position >= margin && !s.deletedBy(position-margin, time.Now())
