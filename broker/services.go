@@ -331,6 +331,10 @@ func (b *Broker) createKinds() {
 	b.dedup = dedup.New(dedup.Deps{
 		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup,
 		Index: b.store.Index, Queues: b.store.Queues, Dispatched: b.store.Dispatched,
+		IsOpenTransaction: func(offset int64) bool {
+			_, isOpen := b.transactions.Lookup(offset)
+			return isOpen
+		},
 	})
 	b.deadLetters = &deadletter.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,

@@ -18,6 +18,10 @@ import (
 // keeps a step of the clock from ending it early.
 const searchAge, searchBytes = time.Hour, 1 << 30
 
+// maxOtherHits bounds the records that a search reads beyond those of its send. An application may give all
+// its messages one id, and other searches wait meanwhile.
+const maxOtherHits = 1024
+
 // search is the search for the earlier copies of one send.
 type search struct {
 	*Deps
@@ -63,17 +67,24 @@ func (x *search) readIndexed(keys []string, below int64) {
 		if step.Hit && step.Phy < below {
 			hits = append(hits, step.Phy)
 		}
-		return step.TimeMs >= oldestMs || step.At >= below-searchBytes
+		isRecent := step.TimeMs >= oldestMs || step.At >= below-searchBytes
+		return isRecent && len(hits) < len(keys)+maxOtherHits
 	})
 	var v message.View
 	var buf []byte
 	for _, phy := range slices.Backward(hits) {
 		var err error
 		buf, err = x.Log.Record(phy, buf, &v)
-		if err == nil && x.isInQueue(&v) { // A record that is deleted or damaged is no original.
+		if err == nil && x.isInQueue(&v) && !x.hasEnded(&v) { // A record that is deleted or damaged is no original.
 			x.consider(&v)
 		}
 	}
+}
+
+// hasEnded reports whether an applied record is a half message that its producer could no longer commit. A
+// check may have rolled it back, because the producer was still waiting for the answer to its send.
+func (x *search) hasEnded(v *message.View) bool {
+	return string(v.Topic()) == rocketmq.HalfTopic && !x.send.OnlyFind && !x.IsOpenTransaction(v.PhyOffset())
 }
 
 // isInQueue reports false for an applied record whose topic has been deleted since.

@@ -28,6 +28,8 @@ type Deps struct {
 	Index      *index.Index
 	Queues     *queue.Set
 	Dispatched func() int64
+	// IsOpenTransaction reports whether the half message at a log offset can still be committed.
+	IsOpenTransaction func(offset int64) bool
 }
 
 // Service appends the messages that are not stored yet. It is safe for concurrent use.
