@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -125,6 +126,15 @@ func (b *testBroker) content() string {
 		text += "\n"
 	}
 	return text
+}
+
+// isSameContent compares two results of content. A start that doubts the ends of its queues adds a mark to the state.
+func isSameContent(a, b string, isMarked bool) bool {
+	if !isMarked {
+		return a == b
+	}
+	digest := regexp.MustCompile(`state:\d+`)
+	return digest.ReplaceAllString(a, "") == digest.ReplaceAllString(b, "")
 }
 
 var harmKeys = map[string]string{
@@ -247,7 +257,7 @@ func harmSingleBroker(t *testing.T, expired bool) {
 				continue
 			}
 			b.mark()
-			if got := b.content(); got != want {
+			if got := b.content(); !isSameContent(got, want, expired && name == "castor.queues") {
 				t.Errorf("%s, and the broker has\n%sinstead of\n%s", what, got, want)
 			}
 			b.stop()

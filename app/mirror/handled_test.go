@@ -1,10 +1,7 @@
 package mirror
 
 import (
-	"context"
 	"fmt"
-	"io"
-	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -29,17 +26,14 @@ func TestStatusCountsCopiedAndFilteredMessages(t *testing.T) {
 	contains(t, a.command(b, "status", "-wait", "1m"), "COPIED FILTERED T 3 4 TOPIC")
 }
 
-func TestDoubtfulTagsAreUsedWithAWarning(t *testing.T) {
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
+func TestDoubtfulTagsNeedATrailingSeparator(t *testing.T) {
 	for _, tag := range []string{"in stock", "Paid|Sent", "Paid;Orders", "Paid，Orders"} {
-		args := []string{"-from", "127.0.0.1:1", "-to", "127.0.0.1:2", "-topics", "Events:" + tag}
-		o, err := parseOptions(args)
-		check.NoError(t, err)
-		check.Equal(t, "the tags", fmt.Sprint(o.topics), "map[Events:["+tag+"]]")
-		var log strings.Builder
-		check.NoError(t, Main(stopped, args, environment(nil), io.Discard, &log))
-		contains(t, log.String(), "the tags of Events")
+		parse := func(filter string) (options, error) {
+			return parseOptions([]string{"-from", "127.0.0.1:1", "-to", "127.0.0.1:2", "-topics", "Events:" + filter})
+		}
+		_, err := parse(tag)
+		contains(t, fmt.Sprint(err), "end the filter with ||")
+		check.Equal(t, "the tags", fmt.Sprint(check.Must(parse(tag+"||")).topics), "map[Events:["+tag+"]]")
 	}
 	_, err := parseOptions([]string{"-from", "a:1", "-to", "b:1", "-topics", "Events:|| ||"})
 	contains(t, fmt.Sprint(err), "tag filter for the topic Events")
