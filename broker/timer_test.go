@@ -152,13 +152,14 @@ func TestRecallCoversTheCopiesOfARetriedSend(t *testing.T) {
 		// An application can also use one message object, and so one id, for several messages.
 		sendAfter(0, "m")
 		sendAfter(20*time.Second, "other")
+		b.client.send("T", 0, "m", message.PropTimerDelaySec, "60", message.PropUniqueKey, "K", "order", "another")
 		sendAfter(time.Second, "m")
 		handle := sendAfter(3*time.Second, "m")
 		sendAfter(time.Second, "m")
 		b.client.ok(code.RecallMessage, recallRequest("T", handle), nil)
 		time.Sleep(2 * time.Minute)
 		_, got := b.client.pull("G", "T", 0, 0)
-		check.Equal(t, "the messages that arrive", fmt.Sprint(bodies(got)), "[m other m]")
+		check.Equal(t, "the messages that arrive", fmt.Sprint(bodies(got)), "[m other m m]")
 	})
 }
 

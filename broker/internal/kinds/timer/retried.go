@@ -1,8 +1,8 @@
 package timer
 
 import (
-	"bytes"
 	"crypto/sha256"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -25,12 +25,12 @@ const maxAttempts = 256
 // attempt is a stored timer that has the id of a handle.
 type attempt struct {
 	dueMs int64
-	// content stands for the delay and the body.
+	// content stands for all that the application has put into the message.
 	content [sha256.Size]byte
 }
 
 // earlierAttempts returns the targets of the copies that a client's retries have left of a timer: those with the
-// same id, body and delay that are due shortly before it. A later one was sent on purpose. It may block.
+// same id and content that are due shortly before it. A later one was sent on purpose. It may block.
 func (s *Service) earlierAttempts(h rocketmq.RecallHandle) (list []target) {
 	attempts := s.attemptsOf(h)
 	last := slices.IndexFunc(attempts, func(a attempt) bool { return a.dueMs == h.DueMs })
@@ -60,15 +60,21 @@ func (s *Service) attemptsOf(h rocketmq.RecallHandle) (list []attempt) {
 		}
 		props := v.Properties()
 		f := parseFields(props)
-		seconds := props.Lookup(message.PropTimerDelaySec)
-		millis := props.Lookup(message.PropTimerDelayMs)
-		hasDelay := seconds != nil || millis != nil
+		hasDelay := props.Lookup(message.PropTimerDelaySec) != nil || props.Lookup(message.PropTimerDelayMs) != nil
 		isNear := f.dueMs <= h.DueMs && h.DueMs-f.dueMs <= retrySpan.Milliseconds()
 		if hasDelay && isNear && string(f.topic) == h.Topic && string(f.uniqueKey) == h.UniqueKey {
-			content := bytes.Join([][]byte{seconds, millis, v.Body()}, []byte{message.PropSeparator})
-			list = append(list, attempt{f.dueMs, sha256.Sum256(content)})
+			list = append(list, attempt{f.dueMs, contentOf(&v)})
 		}
 		return true
 	}))
 	return list
+}
+
+// contentOf leaves out what a retry changes: the queue, and the times that follow from its arrival.
+func contentOf(v *message.View) [sha256.Size]byte {
+	props := v.Properties().Map()
+	for _, name := range []string{message.PropRealQueueID, message.PropTimerDeliverMs, message.PropTimerOutMs} {
+		delete(props, name)
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%d %q %q", v.Flag(), props, v.Body()))
 }
