@@ -75,6 +75,7 @@ func newFixture(t *testing.T) *fixture {
 		Dedup: dedup.New(dedup.Deps{
 			Clock: b.Clock, Log: b.Store.Log, Journal: b.Journal, Window: window,
 			Index: b.Store.Index, Queues: b.Store.Queues, Dispatched: b.Store.Dispatched,
+			IsOpenTransaction: func(int64) bool { return true },
 		}),
 		AdmitTransaction: func(limits.Owner) error { return f.admitErr },
 		Admits:           []func(*kind.Send) error{lmq.Admission{Config: b.Config, Meta: b.Meta}.Admit},

@@ -50,13 +50,12 @@ var (
 	unconfirmedSend    = listed("A send that cannot be confirmed gets `SERVICE_NOT_AVAILABLE`")
 	pendingReset       = listed("A reset is pending [until a consumer has followed it]")
 	claimedOrigin      = listed("adds `CASTOR_GROUP` or `CASTOR_CLAIMED` to some retries and dead letters")
-	sparedAck          = listed("Counts no retry for an acknowledged message that an ordered batch repeats")
+	sparedAck          = listed("Stops the count of an acknowledged message that an ordered batch repeats")
 	sparedPostponement = listed("Counts no retry for a message that is put off")
 	endedSubscription  = listed("Delivers nothing of a lite topic once its consumer has unsubscribed")
 	singleDeadLetter   = listed("Keeps the dead letter of a lite topic's first message out of that lite topic")
 	waitingLiteTopic   = listed("Delivers a lite topic at once after a reset, or after its subscriber has crashed")
 	keptByClone        = listed("Keeps a consumer group's offset in a queue in which the source of a clone has none")
-	_                  = listed("Can send a consumer to a reset's offset once more after a change of master")
 	deadLetterOrigin   = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )
 
@@ -96,38 +95,6 @@ func mayBeJudgedAgain(castor, apache []string) bool {
 	return slices.ContainsFunc(deliveredBody.FindAllString(line, -1), func(body string) bool {
 		return !strings.Contains(known, body)
 	})
-}
-
-// onlyRepeats reports whether the first difference is that Castor delivers a message twice. With a change of master
-// and a reset, that is a listed difference.
-func onlyRepeats(castor, apache []string) bool {
-	n := equalLines(castor, apache)
-	if n == len(castor) {
-		return false
-	}
-	_, notes, _ := strings.Cut(castor[n], ") ")
-	line := strings.TrimSuffix(castor[n], notes)
-	var kept []string
-	for note := range strings.SplitSeq(notes, "; ") {
-		if !deliveredBody.MatchString(note) || !slices.Contains(kept, note) {
-			kept = append(kept, note)
-		}
-	}
-	return line+strings.Join(kept, "; ") == apache[n]
-}
-
-func TestOnlyARepeatedMessageCountsAsARepetition(t *testing.T) {
-	apache := []string{"(begin m0) ", "(read m0) m1 at=T/0/0; m2 at=T/0/1"}
-	for line, want := range map[string]bool{
-		"(read m0) m1 at=T/0/0; m1 at=T/0/0; m2 at=T/0/1": true,
-		"(read m0) m1 at=T/0/0; m2 at=T/0/1":              false,
-		"(read m0) m1 at=T/0/0; m1 at=T/0/0":              false,
-		"(read m0) m2 at=T/0/1; m1 at=T/0/0; m2 at=T/0/1": false,
-	} {
-		if got := onlyRepeats([]string{apache[0], line}, apache); got != want {
-			t.Errorf("%q: got %t", line, got)
-		}
-	}
 }
 
 // allows marks a place that makes allowance for a listed difference. It reports whether this is Apache's side.

@@ -129,14 +129,6 @@ func (s *side) hasClones() bool {
 	return slices.ContainsFunc(s.steps, func(st step) bool { return st.verb == "clone" })
 }
 
-// movesGroup reports whether a program has a reset or a skip, which are steps of their own or part of others.
-func (p program) movesGroup() bool {
-	isMove := func(st step) bool { return st.verb == "reset" || st.verb == "skip" }
-	return slices.ContainsFunc(p.steps, func(st step) bool {
-		return isMove(st) || st.during != nil && isMove(*st.during)
-	})
-}
-
 // beginBackup gives the backup the start of the first queues.
 func (s *side) beginBackup() {
 	if !s.hasClones() {

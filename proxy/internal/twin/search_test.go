@@ -74,18 +74,16 @@ func (at *site) dial(user auth.Credentials, h remoting.Handler) *remoting.Client
 // comparison runs programs on both sides.
 type comparison struct {
 	apache, castor func(program) []string
-	epoch          func() int32 // That of Castor's master.
 	// These count the runs of each side beyond the first of a program.
 	repeats, castorRepeats atomic.Int64
 }
 
 // difference returns the transcript up to the first line in which the sides differ, or "".
 func (c *comparison) difference(p program) string {
-	epoch, transcript := c.epoch(), make(chan []string)
+	transcript := make(chan []string)
 	go func() { transcript <- c.castor(p) }()
 	want, got := c.apache(p), <-transcript
-	mayRepeatReset := p.pulls() && p.movesGroup() && onlyRepeats(got, want) && c.epoch() != epoch
-	if mayRepeatReset || !p.pulls() && mayBeJudgedAgain(got, want) {
+	if !p.pulls() && mayBeJudgedAgain(got, want) {
 		c.castorRepeats.Add(1)
 		got = c.castor(p)
 	}
@@ -127,8 +125,7 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 			return lines
 		}
 	}
-	observer := &side{site: sites[1], ctx: t.Context()}
-	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1]), epoch: observer.epoch}
+	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1])}
 	selected := strings.Split(*onlyKinds, ",")
 	isUnknown := func(kind string) bool { return !slices.Contains(kinds, kind) }
 	if min(*runs, *firstSeed, *together, *maxReports) < 1 || slices.ContainsFunc(selected, isUnknown) {
