@@ -94,7 +94,7 @@ func (s *sim) checkRoomLocked(m *sent) {
 		start := f.replica.disk.start()
 		held = held || f.mayBeLost && f.replica == s.view.lastMaster && f.position-f.position%segmentSize == start
 	}
-	if !held && !s.retention.spares && s.load.filled.Load() && time.Now().After(s.bucket.drained) {
+	if !held && s.load.filled.Load() && !s.retention.spares && time.Now().After(s.bucket.drained) {
 		s.expectLocked(loadIsNotRefused, !full, "%s is refused %v", m.name, m.Request)
 	}
 }
