@@ -172,7 +172,7 @@ func (n *Node) standing(id int64) (member bool, minimum int) {
 		return l.peers[id] != nil && l.quorum.inSync(id, l.peers[id]), l.quorum.MinCopies
 	}
 	set, _ := n.leader.Set()
-	return slices.Contains(set, id), n.leader.MinInSync
+	return slices.Contains(set, id), max(n.leader.MinInSync, n.leader.minZones)
 }
 
 // startReports is called once the log is aligned with the master's. The reports outlast the link.
