@@ -86,8 +86,11 @@ func TestLMQsGoToJavaAndBack(t *testing.T) {
 	}
 	b.start()
 	b.skip(2 * popInvisible)
-	b.want("the lease and the rest", len(b.client.records(b.client.ok(code.PopMessage,
-		popHeader(popFrom("%LMQ%a")), nil).Body)), 2)
+	popped := 0
+	b.until("the lease and the rest are popped", func() bool { // The lease ends in the background.
+		popped += len(b.client.records(b.client.call(code.PopMessage, popHeader(popFrom("%LMQ%a")), nil).Body))
+		return popped == 2
+	})
 	b.fill(0, "next", multiDispatch, "%LMQ%expired")
 	b.want("the emptied queue", b.boundsOf("%LMQ%expired"), "2 3")
 }
