@@ -11,7 +11,8 @@ const (
 	MemberFilter Reason = "member-filter" // Another member of the group would have taken it.
 	Seek         Reason = "seek"          // A client has set the offset past it.
 	NoRetries    Reason = "no-retries"    // It has failed, and its group has no retry queues.
-	// Unclean is the reason of a Miss of EveryGroup without a Count. A start or an election may have lost the log's end.
+	// Unclean is the reason of a Miss of EveryGroup without a Count. A start or an election may
+	// have lost the end of the log.
 	Unclean Reason = "unclean"
 	// MaybeSkipped is the reason of an Unknown state, in a range of which the group has skipped a part.
 	MaybeSkipped Reason = "maybe-skipped"

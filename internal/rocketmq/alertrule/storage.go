@@ -183,7 +183,8 @@ var storage = []Rule{
 		Format:   "%s has replaced a bad object in the last hour.",
 		Causes:   []string{adminext.ColdObjectLost},
 		Meaning:  "A bad object in cold storage was replaced in the last hour. No message is lost.",
-		Remedy:   "Find the cause in the broker's log. `castor bundle` collects the logs. The alert ends after an hour.",
+		Remedy: "Find the cause in the broker's log. `castor bundle` collects the logs. " +
+			"The alert ends after an hour.",
 	},
 	{
 		Name:     adminext.ColdRetentionDiffers,

@@ -26,7 +26,8 @@ var missedSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_unclean_log", Type: gauge,
-		Help: "1 after a start or an election that may have lost acknowledged messages, until an operator dismisses it.",
+		Help: "1 after a start or an election that may have lost acknowledged messages, " +
+			"until an operator dismisses it.",
 		Collect: func(s *scrape) {
 			_, isOpen := s.Account.Service.Unclean()
 			s.addBool(isOpen)

@@ -10,7 +10,8 @@ import (
 // formerDefaults has the defaults of the releases before format level 8 that have changed since. The first
 // master of a group logs every value, so the rows of a group that never set such a key hold one of these.
 var formerDefaults = values{
-	"flushDiskType": "ASYNC_FLUSH", "inSyncReplicas": "1", "cleanFileForciblyEnable": "true", "lockInStrictMode": "false",
+	"flushDiskType": "ASYNC_FLUSH", "inSyncReplicas": "1", "cleanFileForciblyEnable": "true",
+	"lockInStrictMode": "false",
 }
 
 // nextUnset returns localState.Unset for a start with the file f.
