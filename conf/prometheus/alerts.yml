@@ -454,7 +454,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling the disk."
-          description: "Start or add consumers, or enlarge the disk. To give the messages up, run `castor consumer reset GROUP -topic TOPIC -to latest`. Give messages up only after a day, or if the disk is filling. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
+          description: "Enlarge the disk, or start or add consumers. To give the messages up, run `castor consumer reset GROUP -topic TOPIC -to latest`. Give messages up only after a day, or if the disk is filling. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
 
       - alert: CastorKeptShareFilling
         expr: max by (cluster, topic, consumer_group) (rocketmq_go_kept_used_ratio) > 0.5

@@ -221,7 +221,7 @@ var consumers = []Rule{
 		Args:     []Arg{Detail, PercentRoundedDown},
 		Meaning: "Unread messages take half of a disk, so " +
 			"[sends will be refused](disks.md#a-backlog-that-fills-the-disk).",
-		Remedy: "Start or add consumers, or enlarge the disk. To give the messages up, run " +
+		Remedy: "Enlarge the disk, or start or add consumers. To give the messages up, run " +
 			"`castor consumer reset GROUP -topic TOPIC -to latest`.",
 		LastResort: giveUp,
 	},
