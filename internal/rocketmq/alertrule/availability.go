@@ -242,10 +242,11 @@ var availability = []Rule{
 	{
 		Name:     adminext.UncleanElection,
 		Severity: Critical,
-		Expr:     `$gauge > $limit`,
-		Gauge:    "rocketmq_go_unclean_log",
-		Summary:  "{{ $labels.node_id }} may have lost acknowledged messages in an unclean start or election.",
-		Format:   "%s may have lost acknowledged messages in an unclean start or election.",
+		Expr: `
+			max by (cluster, broker_set) (label_replace($gauge, "broker_set", "$1", "node_id", "(.*)")) > $limit`,
+		Gauge:   "rocketmq_go_unclean_log",
+		Summary: "{{ $labels.broker_set }} may have lost acknowledged messages in an unclean start or election.",
+		Format:  "%s may have lost acknowledged messages in an unclean start or election.",
 		Meaning: "A broker group got a master that may lack the newest acknowledged messages, " +
 			"for example after a power cut under `ASYNC_FLUSH`.",
 		Remedy: "Let the producers check their sends from before the time that `castor missed list` shows. " +

@@ -104,9 +104,23 @@ func TestOnSmallDisks(t *testing.T) {
 		s.awaitDue()
 	})
 	for _, g := range retentionGuarantees {
-		if r.Exercised[g] == 0 {
+		if r.Exercised[g] == 0 && g != owedIsSpared { // With cold storage, the segments are only copies.
 			t.Errorf("nothing has exercised %q", g)
 		}
+	}
+}
+
+func TestOnASmallDiskThatSpares(t *testing.T) {
+	t.Parallel()
+	top := topology{replicas: 1, lossless: true, someKinds: true, retention: &retention{
+		disks: []int64{90 * segmentSize}, maxUsedRatio: 75, spares: true, timerPercent: 10, dueWithin: time.Second,
+	}}
+	r := simulate(t, 1, top, func(s *sim) {
+		s.awaitFilled()
+		s.awaitDue()
+	})
+	if r.Exercised[owedIsSpared] == 0 {
+		t.Errorf("nothing has exercised %q", owedIsSpared)
 	}
 }
 

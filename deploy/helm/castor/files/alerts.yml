@@ -139,10 +139,11 @@ groups:
           description: "Read the reasons of the elections in the console, and repair the host or the network that they name. `castor bundle` collects the logs."
 
       - alert: CastorUncleanElection
-        expr: rocketmq_go_unclean_log > 0
+        expr: >-
+          max by (cluster, broker_set) (label_replace(rocketmq_go_unclean_log, "broker_set", "$1", "node_id", "(.*)")) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node_id }} may have lost acknowledged messages in an unclean start or election."
+          summary: "{{ $labels.broker_set }} may have lost acknowledged messages in an unclean start or election."
           description: "Let the producers check their sends from before the time that `castor missed list` shows. `castor find KEY` says whether a message is stored. Then run `castor missed dismiss -all`, which dismisses all missed messages."
 
   - name: castor-storage
