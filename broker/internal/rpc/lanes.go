@@ -14,7 +14,8 @@ type Lanes struct {
 	Pull, Query, Admin *remoting.Lane
 	// Archive keeps reads of cold storage from delaying those of the disk. It is nil without it.
 	Archive *remoting.Lane
-	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it.
+	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it. Its
+	// changes mostly wait for the log, and share a sync as those of Change do.
 	Control *remoting.Lane
 	// Change serves the small requests that create or update a topic or a group. They mostly wait
 	// for the log, and the more of them wait at once, the more share a sync.
@@ -40,7 +41,7 @@ const (
 func newLanes(c *conf.Broker) Lanes {
 	computing := (runtime.GOMAXPROCS(0) + 1) / 2
 	l := Lanes{
-		Control:  remoting.NewLane("control", 8, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
+		Control:  remoting.NewLane("control", 32, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 		Change:   remoting.NewLane("change", changeWorkers, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 		Gather:   remoting.NewLane("gather", 32, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 		Deletion: remoting.NewLane("deletion", 1, maxWaitingLists, 0),

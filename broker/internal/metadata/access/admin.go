@@ -58,7 +58,7 @@ func (s *Service) submit(caller *auth.Caller, c change) error {
 	if term == nil {
 		return brokerapi.ErrNotMaster
 	}
-	err := s.write(term, func(b *definition.Batch) error { return s.plan(b, caller, c) })
+	err := s.write(term, userID(c.Username), func(b *batch) error { return s.plan(b, caller, c) })
 	if errors.Is(err, brokerapi.ErrNotMaster) {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s *Service) submit(caller *auth.Caller, c change) error {
 }
 
 // plan validates a change by applying it to a copy, because an invalid record would stop the store.
-func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error {
+func (s *Service) plan(b *batch, caller *auth.Caller, c change) error {
 	before := s.lookup(c.Username)
 	if u := s.Files.User(c.Username); u != nil && before == nil {
 		return code.New(code.NoPermission, "the user %s is defined in %s; edit that file", u.Name, u.File())
@@ -100,7 +100,7 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 		return code.New(code.SystemError, "only a super user can create, change or delete a super user")
 	}
 	adds := c.Op == opCreate || len(c.Policies) > 0
-	if adds && s.exceedsLimit(after.user) {
+	if adds && !s.admitUser(after.user) {
 		return code.New(code.NoPermission, "a broker group holds at most %d users and as many ACLs", maxRules)
 	}
 	f := describeChange(b, c, after.user, caller.Name())
@@ -141,7 +141,7 @@ func (s *Service) isTrusted(caller *auth.Caller) bool {
 // repeats reports whether a creation asks for the user that exists. Apache's tools send it to every replica
 // of every group. The answer tells whether a password is right, so only a caller who may read passwords
 // gets it, or who has set this one.
-func (s *Service) repeats(b *definition.Batch, caller *auth.Caller, c change, have *auth.User) bool {
+func (s *Service) repeats(b *batch, caller *auth.Caller, c change, have *auth.User) bool {
 	d, _ := decodeUser(b.Family(definition.User, c.Username).Get(definition.Head))
 	if !s.isTrusted(caller) && !d.wasSetBy(caller, have) {
 		return false
@@ -171,16 +171,28 @@ func checkExistence(c *change, u *auth.User) error {
 // ErrNoSubject is the answer to a request for the rules of an unknown user.
 var ErrNoSubject error = code.New(code.NoPermission, "The subject is not exist.")
 
-func (s *Service) exceedsLimit(changed *auth.User) bool {
-	users := 1
-	rules := changed.Policy.Len()
+// admitUser reports whether a changed user keeps within maxRules, and then counts it.
+func (s *Service) admitUser(changed *auth.User) bool {
+	a := &s.admitted
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.users[changed.Name] = changed
+	users := len(a.users)
+	rules := 0
+	for _, u := range a.users {
+		rules += u.Policy.Len()
+	}
 	for name, e := range s.deps.State.all() {
-		if e.user != nil && name != changed.Name {
+		if e.user != nil && a.users[name] == nil {
 			users++
 			rules += e.user.Policy.Len()
 		}
 	}
-	return max(users, rules) > maxRules
+	fits := max(users, rules) <= maxRules
+	if !fits {
+		delete(a.users, changed.Name)
+	}
+	return fits
 }
 
 // IsLocalOperator reports whether the caller may manage users without a signature. That is allowed

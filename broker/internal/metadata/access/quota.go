@@ -26,21 +26,38 @@ func (s *Service) UpdateQuotas(list []adminext.Quota) error {
 	if term == nil {
 		return brokerapi.ErrNotMaster
 	}
-	return s.write(term, func(b *definition.Batch) error {
-		subjects := s.Quotas().Len()
-		for i, q := range list {
-			if err := quota.Validate(q); err != nil {
-				return code.New(code.InvalidParameter, "%v", err)
-			}
-			if !s.Quotas().Has(q.Subject) {
-				subjects++
-			}
+	var subjects []definition.ID
+	for _, q := range list {
+		if err := quota.Validate(q); err != nil {
+			return code.New(code.InvalidParameter, "%v", err)
+		}
+		subjects = append(subjects, quotaID(q.Subject))
+	}
+	return s.write(term, subjects, func(b *batch) error {
+		if !s.admitQuotas(subjects) {
+			return code.New(code.InvalidParameter, "at most %d subjects can have quotas", maxQuotaSubjects)
+		}
+		for i := range list {
 			c := change{Op: opQuota, Quota: &list[i]}
 			s.put(b, describeChange(b, c, nil, ""), c)
 		}
-		if subjects > maxQuotaSubjects {
-			return code.New(code.InvalidParameter, "at most %d subjects can have quotas", maxQuotaSubjects)
-		}
 		return nil
 	})
+}
+
+// admitQuotas counts some subjects, and reports whether they keep within maxQuotaSubjects.
+func (s *Service) admitQuotas(subjects []definition.ID) bool {
+	a := &s.admitted
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, id := range subjects {
+		a.quotas[id.Name] = true
+	}
+	added := 0
+	for subject := range a.quotas {
+		if !s.Quotas().Has(subject) {
+			added++
+		}
+	}
+	return s.Quotas().Len()+added <= maxQuotaSubjects // Len is read last, so it lacks no subject.
 }

@@ -23,7 +23,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
@@ -60,14 +59,16 @@ type Service struct {
 	foreseeing sync.Mutex                          // Serializes the changes of foreseen.
 	foreseen   atomic.Pointer[map[string]foreseen] // The map is never modified.
 
-	writing longlock.Mutex // Held from the validation of a change until it is applied.
-	planned []change       // The changes of the batch that is being written. It is guarded by writing.
+	claims   journal.Claims[definition.ID] // It has the users and quotas that are being changed.
+	admitted admissions
 }
 
 // New reads the keys and the configured users. It must be called before the store is opened.
 func New(d Deps) (_ *Service, err error) {
 	cfg := d.Config()
 	s := &Service{deps: d, configured: map[string]*auth.User{}}
+	s.admitted.users = map[string]*auth.User{}
+	s.admitted.quotas = map[string]bool{}
 	if cfg.AuthKeyPath != "" {
 		text, err := d.FS.ReadFile(cfg.AuthKeyPath)
 		if err == nil {

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -181,7 +180,7 @@ func TestRunWarnsAtTheStart(t *testing.T) {
 func TestReplicatedChangesEndConnections(t *testing.T) {
 	for name, revoke := range map[string]func(*fixture) error{
 		"record": func(f *fixture) error {
-			return f.write(f.Term, func(b *definition.Batch) error {
+			return f.write(f.Term, userID("app"), func(b *batch) error {
 				f.put(b, nil, change{Op: opDelete, UserInfo: body.UserInfo{Username: "app"}})
 				return nil
 			})

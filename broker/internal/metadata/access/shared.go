@@ -13,7 +13,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -71,10 +70,9 @@ func rulesByScope(p *auth.Policy) map[string]string {
 }
 
 // describeChange returns the entries after an operator's change, which has led to the user after.
-func describeChange(b *definition.Batch, c change, after *auth.User, by string) *definition.Family {
+func describeChange(b *batch, c change, after *auth.User, by string) *definition.Family {
 	if c.Op == opQuota {
-		i, name, _ := schema.ParseQuotaSubject(c.Quota.Subject) // It is validated.
-		f := b.Family(definition.Quota, schema.QuotaSubjects[i]+":"+name)
+		f := b.Family(definition.Quota, quotaID(c.Quota.Subject).Name)
 		for kind, limit := range c.Quota.Limits {
 			if limit == 0 {
 				f.Delete(kind, b.Stamp)
@@ -199,10 +197,15 @@ func quotaChanges(f *definition.Family, n definition.News) ([]change, error) {
 // Describe tells the other groups the names of the super users from before format level 4. A group that
 // lacks such a user would otherwise let any administrator replace it everywhere.
 func (s *Service) Describe(term *journal.Term) error {
-	return s.write(term, func(b *definition.Batch) error {
-		for _, u := range s.Users() {
-			if f := b.Family(definition.User, u.Name); u.Super && s.configured[u.Name] == nil && u.File() == "" &&
-				f.Get(definition.Head).Generation == 0 {
+	var supers []definition.ID
+	for _, u := range s.Users() {
+		if u.Super && s.configured[u.Name] == nil && u.File() == "" {
+			supers = append(supers, userID(u.Name)...)
+		}
+	}
+	return s.write(term, supers, func(b *batch) error {
+		for _, id := range supers {
+			if f := b.Family(id.Kind, id.Name); f.Get(definition.Head).Generation == 0 {
 				f.Suggest(olderSuper, "")
 				b.Put(f)
 			}
@@ -219,8 +222,12 @@ func isOlderSuper(f *definition.Family) bool {
 // Adopt merges the news of other broker groups about users or quotas, and applies them. An error that
 // wraps definition.ErrMalformed concerns only the name that it mentions.
 func (s *Service) Adopt(term *journal.Term, news []definition.News) error {
+	var subjects []definition.ID
+	for _, n := range news {
+		subjects = append(subjects, n.ID)
+	}
 	var malformed error
-	err := s.write(term, func(b *definition.Batch) error {
+	err := s.write(term, subjects, func(b *batch) error {
 		for _, n := range news {
 			f := b.Family(n.Kind, n.Name)
 			changes, err := s.planNews(f, n)
