@@ -445,14 +445,20 @@ var lockers = map[string][]string{
 	"broker/internal/kinds/txn/table.go": {
 		"Len", "Pinned", "Size", "applyCommit", "applyDeletions", "applyHalf", "applyOp", "beginTerm", "claim", "find", "hasOrphans", "heldBy", "heldByAll", "list", "noteAnswer", "release", "setDelegated", "setMeasured", "start", "takeAsked",
 	},
+	"broker/internal/metadata/access/admin.go": {
+		"admitUser",
+	},
 	"broker/internal/metadata/access/foresee.go": {
 		"Foresee",
 	},
-	"broker/internal/metadata/access/master.go": {
-		"write",
+	"broker/internal/metadata/access/quota.go": {
+		"admitQuotas",
 	},
 	"broker/internal/metadata/access/state.go": {
 		"Apply", "Decode", "all", "get",
+	},
+	"broker/internal/metadata/access/write.go": {
+		"forget",
 	},
 	"broker/internal/metadata/definition/identity.go": {
 		"Identity",
@@ -472,9 +478,6 @@ var lockers = map[string][]string{
 	"broker/internal/metadata/history/write.go": {
 		"append",
 	},
-	"broker/internal/metadata/meta/adopt.go": {
-		"Adopt",
-	},
 	"broker/internal/metadata/meta/conflict.go": {
 		"Conflicts", "suspectConflict",
 	},
@@ -482,13 +485,7 @@ var lockers = map[string][]string{
 		"expectRetries",
 	},
 	"broker/internal/metadata/meta/deletion.go": {
-		"DeleteTopic",
-	},
-	"broker/internal/metadata/meta/displace.go": {
-		"Displace",
-	},
-	"broker/internal/metadata/meta/group.go": {
-		"DeleteGroup",
+		"setClosing",
 	},
 	"broker/internal/metadata/meta/growth.go": {
 		"AdmitGrowth", "Measure",

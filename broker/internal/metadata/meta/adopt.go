@@ -41,8 +41,7 @@ func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs 
 		return err != nil
 	})
 	if len(news) > 0 {
-		c.deletionMu.Lock()
-		defer c.deletionMu.Unlock()
+		defer c.deletions.TakeAll()()
 	}
 	recent := &recency{Catalog: c, untilMs: idleSinceMs, joins: len(c.deps.Definitions.Members()) == 0}
 	var err error

@@ -23,7 +23,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -75,8 +74,8 @@ type Listener struct {
 	TopicsChanged func(names ...string)
 	// TopicsConfigured follows an operator's creation or update of topics. An error fails the request.
 	TopicsConfigured func(names []string) error
-	// Deleting precedes deletions, while no topic or group can change. An error prevents them. The
-	// changes that it returns are logged after them, before a name can be used again.
+	// Deleting precedes deletions, while their topics and groups cannot change. An error prevents
+	// them. The changes that it returns are logged after them, before a name can be used again.
 	Deleting     func(*journal.Term, []Deletion) (after []state.Change, _ error)
 	TopicDeleted func(name string)
 	GroupDeleted func(name string, withOffsets bool)
@@ -99,20 +98,18 @@ type Catalog struct {
 	systemCreated  atomic.Bool // set once CreateSystem has succeeded
 	longestReserve atomic.Pointer[longestReserve]
 
-	// deletionMu keeps a name from being deleted and created again while an adoption decides to delete it.
-	// It is taken before a claim.
-	deletionMu longlock.Mutex
-
-	// claims has the topics and groups that are being changed. A deletion claims all names, because
-	// the other topics and groups decide what it removes and keeps aside.
+	// claims has the topics and groups that are being changed.
 	claims journal.Claims[Entry]
+	// deletions orders those deletions of which one changes what the other removes or keeps aside.
+	// Adoptions and restorations take all names, so that nothing is deleted between their decisions
+	// and their records. It is taken before claims.
+	deletions journal.Claims[Entry]
 
-	// closing has the topics that are being deleted, or is nil. It changes under a claim on all
-	// names.
-	closing atomic.Pointer[map[string]bool]
-	// untilTrim counts the deleted topics down to the next call of surplusBoundaries. Such a claim
-	// guards it.
-	untilTrim int
+	// closing has the topics that are being deleted, or is nil. The map is never modified.
+	closing   atomic.Pointer[map[string]bool]
+	closingMu sync.Mutex // It orders the replacements of closing.
+	// untilTrim counts the deleted topics down to the next call of trimBoundaries.
+	untilTrim atomic.Int64
 
 	conflictsMu sync.Mutex
 	conflicts   map[definition.ID]bool // It has every conflict, and some that have ended.

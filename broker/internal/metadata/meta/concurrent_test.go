@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // held is a master whose log confirms nothing until it is released.
@@ -125,5 +126,46 @@ func TestEndOfATermDiscardsItsCreations(t *testing.T) {
 		list := h.prepare("i")
 		h.finish()
 		check.NoError(t, list[0].Refusal)
+	})
+}
+
+func TestDeletionDelaysOnlyChangesOfItsNames(t *testing.T) {
+	whileHeld(t, nil, func(t *testing.T, h *held) {
+		for _, topic := range []string{"a", "c", "read"} {
+			h.update(topic, nil)
+		}
+		h.prepare("app", "app_1", "reader", "shop_1", "shop_2")
+		h.finish()
+		h.Commit(state.OffsetPut("reader", "read", 0, 0))
+		h.Hold()
+		waits := func(what string, want int, change func() error) {
+			before := h.Store.Waiting()
+			h.begin(change)
+			check.Equal(t, "records of "+what, h.Store.Waiting()-before, want)
+		}
+		topic := func(name string) func() error {
+			return func() error { return h.Meta.DeleteTopic(name, meta.Cluster) }
+		}
+		group := func(name string) func() error {
+			return func() error { return h.Meta.DeleteGroup(name, true, meta.Cluster) }
+		}
+		waits("a deletion", 1, topic("a"))
+		waits("another topic's deletion", 1, topic("c"))
+		waits("a group's deletion", 1, group("shop_1"))
+		waits("the deletion of a group with the same stem", 1, group("shop_2"))
+		waits("the deletion of a reader", 1, group("reader"))
+		waits("the deletion of what it reads", 0, topic("read"))
+		waits("the deletion of a stem", 1, group("app"))
+		waits("the deletion of a group that can share its retry topics", 0, group("app_1"))
+		before := h.Store.Waiting()
+		h.update("new", nil)
+		h.update("a", nil)
+		check.Equal(t, "records of two creations", h.Store.Waiting()-before, 1)
+		for _, name := range []string{"a", "c"} {
+			check.Equal(t, name+" is closed to sends", h.Meta.TopicForSend(name) == nil, true)
+		}
+		h.finish()
+		check.Equal(t, "the recreated topic takes sends", h.Meta.TopicForSend("a") != nil, true)
+		check.Equal(t, "something is left", h.Meta.Topic("read") != nil || h.Meta.Group("app_1") != nil, false)
 	})
 }

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -53,14 +54,43 @@ func (c *Catalog) DeleteTopic(name string, reach Reach) error {
 	if err := c.CheckDeletion(name); err != nil || len(name) > MaxNameLen {
 		return err
 	}
-	c.deletionMu.Lock()
-	defer c.deletionMu.Unlock()
+	name = strings.Clone(name)
+	defer c.deletions.Take(c.neighborsOfTopic(name)...)()
 	return c.delete(term, []Deletion{c.deletionOf(name)}, func(b *definition.Batch) error {
 		if reach == ThisGroup || !c.sharesTopic(name) {
 			return nil
 		}
 		return c.end(b, definition.Topic, name, true)
 	})
+}
+
+// neighborsOfTopic returns the names whose deletion must not overlap with that of a topic: the topics
+// that go with it, and their readers, because either deletion would keep the same offsets aside.
+func (c *Catalog) neighborsOfTopic(name string) (list []Entry) {
+	for _, topic := range c.goingWith(name) {
+		list = append(list, Entry{Name: topic})
+		for _, row := range c.deps.Tables.RowsOfTopic(topic) {
+			if row.Group != "" {
+				list = append(list, Entry{Name: row.Group, IsGroup: true})
+			}
+		}
+	}
+	return list
+}
+
+// neighborsOfGroup is neighborsOfTopic for a consumer group. It returns the group, its retry topics, and
+// the groups that it can share those with.
+func (c *Catalog) neighborsOfGroup(name string) (list []Entry) {
+	for stem := range stems(name) {
+		e := Entry{Name: stem, IsGroup: true}
+		if stem == name || c.Exists(e) || len(c.deps.Tables.OffsetsOfGroup(stem)) > 0 {
+			list = append(list, e)
+		}
+	}
+	for _, topic := range c.retryTopicsOf(name) {
+		list = append(list, Entry{Name: topic})
+	}
+	return list
 }
 
 func (c *Catalog) deletionOf(topic string) Deletion {
@@ -89,6 +119,7 @@ func (c *Catalog) CheckDeletion(name string) error {
 
 // DeleteUnusedQueues deletes the queues of topics that are no longer configured.
 func (c *Catalog) DeleteUnusedQueues() error {
+	defer c.deletions.TakeAll()()
 	term := c.deps.Journal.Active()
 	var unused []string
 	for _, q := range c.deps.Queues.All() { // sorted by topic
@@ -179,6 +210,10 @@ func (c *Catalog) delete(term *journal.Term, list []Deletion, further func(*defi
 		}
 	}
 	c.notifyTopicsChanged(configured)
+	if len(configured) > 0 && c.untilTrim.Add(-int64(len(configured))) <= 0 {
+		c.untilTrim.Store(trimEvery)
+		c.trimBoundaries(term)
+	}
 	return nil
 }
 
@@ -193,8 +228,15 @@ func topicsOf(list []Deletion) (names []string) {
 func (c *Catalog) commitDeletions(
 	term *journal.Term, list []Deletion, further func(*definition.Batch) error,
 ) (configured []string, _ error) {
-	defer c.claims.TakeAll()()
 	names := topicsOf(list)
+	var claimed []Entry
+	for _, d := range list {
+		claimed = append(claimed, d.Entry)
+	}
+	for _, name := range names {
+		claimed = append(claimed, Entry{Name: name})
+	}
+	defer c.claims.Take(claimed...)()
 	if err := c.CheckUnprotected(names...); err != nil {
 		return nil, err
 	}
@@ -235,15 +277,7 @@ func (c *Catalog) commitDeletions(
 	}
 	c.logDeletions(effective)
 	// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
-	if exact := c.boundaries(configured); len(exact) > 0 {
-		after = slices.Concat(exact, after)
-		c.untilTrim -= len(exact)
-		if c.untilTrim <= 0 {
-			after = append(after, c.surplusBoundaries()...)
-			c.untilTrim = trimEvery
-		}
-	}
-	_ = term.CommitAll(after)
+	_ = term.CommitAll(slices.Concat(c.boundaries(configured), after))
 	return configured, nil
 }
 
@@ -271,12 +305,26 @@ func (c *Catalog) removesAnything(d Deletion) bool {
 // closeToSends makes sends to topics wait until the returned function is called. A message that arrived
 // during its topic's deletion would be acknowledged, and would be missing from what is kept aside.
 func (c *Catalog) closeToSends(topics []string) (open func()) {
-	closing := map[string]bool{}
-	for _, name := range topics {
-		closing[name] = true
+	c.setClosing(topics, true)
+	return func() { c.setClosing(topics, false) }
+}
+
+func (c *Catalog) setClosing(topics []string, closed bool) {
+	c.closingMu.Lock()
+	defer c.closingMu.Unlock()
+	next := map[string]bool{}
+	if present := c.closing.Load(); present != nil {
+		maps.Copy(next, *present)
 	}
-	c.closing.Store(&closing)
-	return func() { c.closing.Store(nil) }
+	for _, name := range topics {
+		next[name] = closed
+	}
+	maps.DeleteFunc(next, func(_ string, closed bool) bool { return !closed })
+	if len(next) == 0 {
+		c.closing.Store(nil)
+	} else {
+		c.closing.Store(&next)
+	}
 }
 
 // TopicForSend is like Topic, but returns nil while the topic is being deleted. CreateOnSend then waits
@@ -330,19 +378,27 @@ func (c *Catalog) boundaries(topics []string) (changes []state.Change) {
 	return changes
 }
 
-// surplusBoundaries returns the changes that forget the oldest deletions beyond maxDeletions, with their
-// notes. They drop the queues of their topics, so the caller claims all names, and no creation is
-// unconfirmed.
-func (c *Catalog) surplusBoundaries() (changes []state.Change) {
-	unused := slices.DeleteFunc(c.deps.Tables.Deletions(), func(d state.Change) bool {
-		return c.Topic(d.Topic) != nil || c.IsSystemTopic(d.Topic) || c.isRestoring(d.Topic)
-	})
+// trimBoundaries forgets the oldest deletions beyond maxDeletions, with their notes. That drops the queues
+// of their topics, so it claims those names. What fails is left to the next call.
+func (c *Catalog) trimBoundaries(term *journal.Term) {
+	isUsed := func(topic string) bool { return c.Topic(topic) != nil || c.IsSystemTopic(topic) || c.isRestoring(topic) }
+	unused := slices.DeleteFunc(c.deps.Tables.Deletions(), func(d state.Change) bool { return isUsed(d.Topic) })
 	if len(unused) <= maxDeletions {
-		return nil
+		return
 	}
 	slices.SortFunc(unused, func(a, b state.Change) int { return cmp.Compare(b.Offset, a.Offset) })
-	for _, d := range unused[maxDeletions:] {
-		changes = append(changes, state.TopicDelete(d.Topic), state.DeletedBefore(d.Topic, 0))
+	surplus := unused[maxDeletions:]
+	var names []Entry
+	for _, d := range surplus {
+		names = append(names, Entry{Name: d.Topic})
 	}
-	return changes
+	_ = c.change(term, names, func(*definition.Batch) error {
+		var changes []state.Change
+		for _, d := range surplus {
+			if at, _ := c.deps.Tables.DeletedBefore(d.Topic); at == d.Offset && !isUsed(d.Topic) {
+				changes = append(changes, state.TopicDelete(d.Topic), state.DeletedBefore(d.Topic, 0))
+			}
+		}
+		return term.Commit(changes...)
+	})
 }

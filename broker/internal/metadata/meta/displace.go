@@ -37,8 +37,7 @@ func (c *Catalog) MayDisplace(r *Restoration) bool {
 
 // Displace deletes that topic. The same record reserves the name, so its producers cannot create it again.
 func (c *Catalog) Displace(r *Restoration) error {
-	c.deletionMu.Lock()
-	defer c.deletionMu.Unlock()
+	defer c.deletions.TakeAll()()
 	d := c.deletionOf(r.Topics[0].Config.TopicName)
 	return c.delete(r.Term, []Deletion{d}, func(b *definition.Batch) error {
 		if !c.MayDisplace(r) {

@@ -196,10 +196,10 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 	if len(name) > MaxNameLen {
 		return nil
 	}
-	c.deletionMu.Lock()
-	defer c.deletionMu.Unlock()
+	name = strings.Clone(name)
+	defer c.deletions.Take(c.neighborsOfGroup(name)...)()
 	term := c.deps.Journal.Active()
-	d := c.deletionOfGroup(strings.Clone(name), withOffsets)
+	d := c.deletionOfGroup(name, withOffsets)
 	return c.deleteGroups(term, []Deletion{d}, func(b *definition.Batch) error {
 		if !sharesGroup(name) {
 			return nil

@@ -149,6 +149,7 @@ func (c *Catalog) isReserved(t RestoredTopic) bool {
 // WhileReserved calls f, unless a topic of the restoration has been deleted since Reserve.
 // Meanwhile its names do not change, and nothing is deleted.
 func (c *Catalog) WhileReserved(r *Restoration, f func(*definition.Batch) error) error {
+	defer c.deletions.TakeAll()()
 	return c.change(r.Term, r.names(), func(b *definition.Batch) error {
 		if slices.ContainsFunc(r.Topics, func(t RestoredTopic) bool { return !c.isReserved(t) }) {
 			return errRestorationEnded
@@ -210,6 +211,7 @@ func (c *Catalog) WhileRestored(term *journal.Term, name string, deletedAt int64
 	if c.deps.Journal.Writable() != term { // A planned switch waits for the log to stop growing.
 		return brokerapi.ErrNotMaster
 	}
+	defer c.deletions.TakeAll()()
 	return c.change(term, []Entry{{Name: name}}, func(*definition.Batch) error {
 		if _, err := c.RestoredTopic(name, deletedAt); err != nil {
 			return err
