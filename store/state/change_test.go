@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -71,6 +72,7 @@ func everyKind() []Change {
 		DefinitionOp("entries"),
 		HistoryPut("01", "User:u", "{}"),
 		ProcessPut("proxy h:1", "{}"),
+		OwnerPut(OwnedGroup, "G", limits.Owner{User: "team"}),
 		KeptPut("Topic:T", "01", 1, "rows"),
 		RestoredPut("T", LogRanges{{From: 1, To: 5}}),
 		QueueUnits("T", 2, 7, "\x00\xff"),

@@ -125,6 +125,7 @@ func (t *Tables) RowsOfTopic(topic string) (rows []Change) {
 	if mapping, static := t.QueueMapping(topic); static {
 		rows = append(rows, QueueMappingPut(mapping))
 	}
+	rows = append(rows, t.ownerRows(OwnedTopic, topic)...)
 	return append(rows, TopicPut(config))
 }
 
@@ -153,6 +154,7 @@ func (t *Tables) RowsOfGroup(group string) (rows []Change) {
 	if limit, limited := t.ColdReadLimit(group); limited {
 		rows = append(rows, ColdReadLimitPut(group, limit))
 	}
+	rows = append(rows, t.ownerRows(OwnedGroup, group)...)
 	if config, exists := t.Group(group); exists {
 		rows = append(rows, GroupPut(config))
 	}

@@ -50,8 +50,9 @@ const (
 	KindFilteredPut      Kind = 45
 	KindUnsubscribe      Kind = 46
 	KindProcessPut       Kind = 47
+	KindOwnerPut         Kind = 48
 
-	kindEnd Kind = 48
+	kindEnd Kind = 49
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -138,6 +139,7 @@ var kinds = [kindEnd]kind{
 	KindGracePut:         {"GracePut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 	KindFilteredPut:      {"FilteredPut", []field{fieldGroup, fieldTopic, fieldQueueID, fieldData}, queueKey, 0},
 	KindProcessPut:       {"ProcessPut", []field{fieldGroup, fieldData}, []field{fieldGroup}, 0},
+	KindOwnerPut:         {"OwnerPut", []field{fieldTopic, fieldQueueID, fieldData}, topicQueueKey, 0},
 	KindUnsubscribe:      {"Unsubscribe", groupTopicKey, nil, 0},
 	KindSubscriptionPut:  {"SubscriptionPut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 }

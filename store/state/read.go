@@ -234,6 +234,9 @@ func (t *Tables) Changes() []Change {
 		out = append(out, Change{Kind: KindRestoredPut, Topic: e.key.first, Data: e.value})
 	}
 	out = append(out, t.subscriptionRows("", "")...)
+	for _, e := range entriesOf(&t.owners, "", "") {
+		out = append(out, OwnerPut(Owned(e.key.queueID), e.key.first, e.value))
+	}
 	return out
 }
 

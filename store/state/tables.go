@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -37,6 +38,7 @@ type Tables struct {
 	keepFrom      table[int64]
 	graces        table[string]
 	processes     table[string]
+	owners        table[limits.Owner]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -80,6 +82,7 @@ func NewTables() *Tables {
 		KindKeepFromPut:      &t.keepFrom.rows,
 		KindGracePut:         &t.graces.rows,
 		KindProcessPut:       &t.processes.rows,
+		KindOwnerPut:         &t.owners.rows,
 	}
 	return t
 }
@@ -172,6 +175,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		t.remove(KindTopicPut, key{first: c.Topic}, timeMs)
 		t.remove(KindQueueMappingPut, key{first: c.Topic}, timeMs)
 		t.remove(KindRestoredPut, key{first: c.Topic}, timeMs)
+		t.remove(KindOwnerPut, ownerKey(OwnedTopic, c.Topic), timeMs)
 		t.removeProgress("", c.Topic, timeMs)
 		for _, k := range []Kind{KindRequestModePut, KindCarriedPut, KindExpiredPut, KindEmptiedPut, KindKeepFromPut} {
 			t.removeAll(k, c.Topic, "", timeMs)
@@ -181,6 +185,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		t.remove(KindGroupPut, key{first: c.Group}, timeMs)
 		t.removeAll(KindForbiddenPut, c.Group, "", timeMs)
 		t.remove(KindColdReadLimitPut, key{first: c.Group}, timeMs)
+		t.remove(KindOwnerPut, ownerKey(OwnedGroup, c.Group), timeMs)
 		if c.CleanOffsets {
 			t.removeProgress(c.Group, "", timeMs)
 			t.removeNotes("", c.Group, timeMs)
@@ -233,7 +238,7 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
-	case KindHistoryPut, KindKeptPut, KindGracePut, KindFilteredPut, KindProcessPut:
+	case KindHistoryPut, KindKeptPut, KindGracePut, KindFilteredPut, KindProcessPut, KindOwnerPut:
 		return c.Data == ""
 	}
 	return false
@@ -283,6 +288,8 @@ func (t *Tables) set(c *Change) {
 		setRow(&t.history, k, strings.Clone(c.Data))
 	case KindProcessPut:
 		setRow(&t.processes, k, strings.Clone(c.Data))
+	case KindOwnerPut:
+		setRow(&t.owners, k, limits.ParseOwner(strings.Clone(c.Data)))
 	case KindKeptPut:
 		setRow(&t.kept, k, strings.Clone(c.Data))
 	case KindKeepFromPut:

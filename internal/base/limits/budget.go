@@ -15,6 +15,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"net/netip"
+	"strings"
 	"sync"
 )
 
@@ -38,6 +39,15 @@ func (o Owner) String() string {
 		return "User:" + o.User
 	}
 	return o.Addr.String()
+}
+
+// ParseOwner reads the result of String. It returns the zero owner for any other text.
+func ParseOwner(text string) Owner {
+	if user, ok := strings.CutPrefix(text, "User:"); ok {
+		return Owner{User: user}
+	}
+	addr, _ := netip.ParseAddr(text)
+	return Owner{Addr: addr}
 }
 
 // AppendKey appends the text by which records name the owner. It is a digest for a user, because
