@@ -64,6 +64,14 @@ func (f *Feed) Start(before []byte, take func(b []byte) error, closed func(err e
 	return err
 }
 
+// SetMayBlock says whether take may block for a while after all. It then runs on no goroutine that
+// serves other connections, which costs a switch for each read.
+func (f *Feed) SetMayBlock(on bool) {
+	if polled, ok := f.tr.(*polledFeed); ok {
+		polled.mayBlock.Store(on)
+	}
+}
+
 // TryWrite writes what the connection takes at once: n < len(b) without an error says that it takes no more now. One call at a time, and
 // none during Write. It needs no Start.
 func (f *Feed) TryWrite(b []byte) (n int, err error) { return f.tr.trySend(b) }

@@ -21,50 +21,86 @@ const (
 	maxFeedReads = 32
 )
 
-// polledFeed is the transport of a Feed that a poller reads.
+// polledFeed is the transport of a Feed that a poller reads, unless take may block. A goroutine of
+// its own then reads it, and also reads the rest of a stream that has ended.
 type polledFeed struct {
 	*polled
-	stop func() // It takes the socket from its poller, and has the rest read. It does not wait.
+	mayBlock atomic.Bool
+	closed   func(err error)
 
 	reading sync.Mutex           // It is held from a read until take has returned.
 	take    func(b []byte) error // It is nil once nothing more may be read.
 	err     error                // The error of take.
+	// leave passes the socket from its poller to the goroutine, unless it has done so. It does not wait.
+	leave func()
 }
 
 // start gives the socket to its poller. After an error the caller must call release.
 func (f *polledFeed) start(take func(b []byte) error, closed func(err error)) error {
 	f.reading.Lock()
 	defer f.reading.Unlock()
+	f.take = take
+	f.closed = closed
+	return f.joinLocked()
+}
+
+// joinLocked gives the socket to its poller. The caller holds reading.
+func (f *polledFeed) joinLocked() error {
 	poller := &pollers.all[f.poller]
 	operator := poller.Alloc()
 	operator.FD = f.fd
-	operator.OnRead = func(netpoll.Poll) error {
-		f.read()
-		return nil
-	}
-	operator.OnHup = func(netpoll.Poll) error {
-		f.stop()
-		return nil
-	}
-	f.stop = sync.OnceFunc(func() {
+	leave := sync.OnceFunc(func() {
 		_ = operator.Control(netpoll.PollDetach) // It fails only for a socket that the poller does not have.
 		go func() {
 			operator.Free() // This waits until the poller has handled the present event.
-			for more := true; more; {
-				more = f.read()
-			}
-			poller.backup.remove(f)
-			f.release()
-			closed(f.err)
+			f.readAlone()
 		}()
 	})
+	operator.OnRead = func(netpoll.Poll) error {
+		if f.mayBlock.Load() {
+			leave()
+		} else {
+			f.read()
+		}
+		return nil
+	}
+	operator.OnHup = func(netpoll.Poll) error {
+		leave()
+		return nil
+	}
 	if err := operator.Control(netpoll.PollReadable); err != nil {
 		operator.Free()
 		return err
 	}
-	f.take = take
+	f.leave = leave
 	poller.backup.add(f)
 	return nil
+}
+
+// readAlone reads until the stream ends, or until the poller has the socket again.
+func (f *polledFeed) readAlone() {
+	f.reading.Lock() // It waits for the end of joinLocked.
+	pollers.all[f.poller].backup.remove(f)
+	f.reading.Unlock()
+	for {
+		for more := true; more; {
+			more = f.read()
+		}
+		f.reading.Lock()
+		ended := f.take == nil
+		joined := !ended && !f.mayBlock.Load() && f.joinLocked() == nil
+		f.reading.Unlock()
+		if joined {
+			return
+		}
+		if ended {
+			f.release()
+			f.closed(f.err)
+			return
+		}
+		// The next read finds what has interrupted the wait.
+		_, _ = unix.Poll([]unix.PollFd{{Fd: int32(f.fd), Events: unix.POLLIN}}, -1)
+	}
 }
 
 // read passes on what has arrived, and reports whether there may be more.
@@ -86,7 +122,7 @@ func (f *polledFeed) read() (more bool) {
 		}
 		if n <= 0 || f.err != nil {
 			f.take = nil
-			f.stop()
+			f.leave()
 			return false
 		}
 		if n < len(buf) {

@@ -177,3 +177,45 @@ func TestFeedEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestFeedThatMayBlockDelaysNoOther(t *testing.T) {
+	start := func(take func([]byte) error, closed func(error)) (net.Conn, *Feed) {
+		far, near := ends(t)
+		f := check.Must(NewFeed(near))
+		if polled, ok := f.tr.(*polledFeed); ok {
+			polled.poller = 0
+		}
+		check.NoError(t, f.Start(nil, take, closed))
+		t.Cleanup(f.Close)
+		return far, f
+	}
+	slow, other := newCollector(), newCollector()
+	proceed := make(chan struct{})
+	defer close(proceed)
+	toSlow, feed := start(func(b []byte) error {
+		err := slow.take(b)
+		<-proceed
+		return err
+	}, slow.closed)
+	toOther, _ := start(other.take, other.closed)
+	var sent, sentToOther []byte
+	for i := range 20 {
+		// The second read in a mode finds the Feed where the first has put it.
+		mayBlock := i%4 < 2
+		feed.SetMayBlock(mayBlock)
+		sent = append(sent, byte(i))
+		check.Must(toSlow.Write([]byte{byte(i)}))
+		slow.await(t, sent)
+		if mayBlock {
+			sentToOther = append(sentToOther, byte(i))
+			check.Must(toOther.Write([]byte{byte(i)}))
+			other.await(t, sentToOther)
+		}
+		proceed <- struct{}{}
+	}
+	feed.SetMayBlock(true)
+	check.Must(toSlow.Write([]byte("x")))
+	proceed <- struct{}{}
+	feed.Close()
+	check.NoError(t, slow.ended(t))
+}

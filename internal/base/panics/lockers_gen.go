@@ -1016,7 +1016,7 @@ var lockers = map[string][]string{
 		"withSocket",
 	},
 	"remoting/feed_polled.go": {
-		"add", "read", "release", "remove", "start",
+		"add", "read", "readAlone", "release", "remove", "start",
 	},
 	"remoting/handoff.go": {
 		"HandOff.func", "duplicateSocket",

@@ -305,6 +305,7 @@ func (l *link) run(ctx context.Context, nc net.Conn, r *bufio.Reader) error {
 	if l.feed, err = remoting.NewFeed(nc); err != nil {
 		return err
 	}
+	l.spareClients()
 	if err := l.feed.Start(first, l.take, func(err error) {
 		l.why = err
 		close(l.over)
@@ -318,6 +319,12 @@ func (l *link) run(ctx context.Context, nc net.Conn, r *bufio.Reader) error {
 	l.feed.Close()
 	<-l.over
 	return errors.Join(err, l.why)
+}
+
+// spareClients keeps a slow disk from delaying the clients whose requests this replica passes on. Even a
+// write to the page cache waits for that disk whenever the file system commits its journal.
+func (l *link) spareClients() {
+	l.feed.SetMayBlock(l.n.cfg.SyncFlush() && l.n.store.Log.SyncTook() > slowSyncMargin)
 }
 
 // tend does what the reader does not.
@@ -344,6 +351,7 @@ func (l *link) tend(ctx context.Context) error {
 			if err := l.n.store.Log.Flush(); err != nil {
 				return err
 			}
+			l.spareClients()
 			l.mu.Lock()
 			err := l.acknowledge()
 			l.mu.Unlock()
