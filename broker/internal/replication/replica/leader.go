@@ -93,6 +93,7 @@ type peer struct {
 	session uint64 // of the connection that counts; 0: none
 	acked   int64  // Unknown until it has said
 	written int64  // The end of its log, which is not behind acked, and may not be synced yet.
+	arrived int64  // The end of its log when it connected.
 	life    int64  // that it had when it connected; 0: it does not say
 	learner bool
 	skipped int64     // See holdBack.
@@ -175,7 +176,8 @@ func (l *Leader) Attach(id int64, session uint64, end, life int64, learner bool,
 		p.slowness, p.disk = slowness{}, disk{}
 	}
 	*p = peer{
-		session: session, acked: end, written: end, life: life, learner: learner, moved: now, mark: math.MaxInt64,
+		session: session, acked: end, written: end, arrived: end, life: life, learner: learner,
+		moved: now, mark: math.MaxInt64,
 		caught: p.caught, refused: p.refused, returned: p.returned, slowness: p.slowness, crowd: p.crowd, disk: p.disk,
 	}
 	if p.caught.IsZero() {
@@ -408,7 +410,9 @@ func (l *Leader) invite(end int64, now time.Time) {
 		if p.session == 0 || p.learner || slices.Contains(l.set, id) {
 			continue
 		}
-		if end-p.acked > near || !l.fit(id, now) || l.left(p, end, now, blocked) {
+		// Its first append may have to save an epoch, and every send would wait for that.
+		untried := p.acked == p.arrived && p.acked < end
+		if untried || end-p.acked > near || !l.fit(id, now) || l.left(p, end, now, blocked) {
 			continue
 		}
 		if best == 0 || cmp.Or(p.refused.Compare(l.peers[best].refused), cmp.Compare(id, best)) < 0 {

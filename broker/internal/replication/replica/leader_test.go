@@ -215,7 +215,10 @@ func TestOneThatIsRefusedKeepsNobodyOut(t *testing.T) {
 func TestNewcomerThatStopsIsGivenUp(t *testing.T) {
 	l := NewLeader(1, 7, []int64{1, 2}, 4, 2, 3*time.Second, t0)
 	l.Attach(2, 20, 1000, 0, false, t0)
-	l.Attach(3, 30, 900, 0, false, t0)
+	l.Attach(3, 30, 800, 0, false, t0)
+	wants(t, l.Tick(1000, t0))
+	check.Equal(t, "the watermark before the newcomer has appended anything", l.Watermark(), 1000)
+	l.mustAck(t, 3, 30, 900, 1000, t0)
 	wants(t, l.Tick(1000, at(50)))
 	if l.Watermark() != 900 {
 		t.Fatal(l.Watermark())
@@ -229,7 +232,8 @@ func TestNewcomerThatStopsIsGivenUp(t *testing.T) {
 func TestNewcomerThatIsTooSlowIsGivenUp(t *testing.T) {
 	l := NewLeader(1, 7, []int64{1, 2}, 4, 2, 3*time.Second, t0)
 	l.Attach(2, 20, 9000, 0, false, t0)
-	l.Attach(3, 30, 900, 0, false, t0)
+	l.Attach(3, 30, 800, 0, false, t0)
+	l.mustAck(t, 3, 30, 900, 9000, t0)
 	for ms := 50; ms <= 2100; ms += 50 {
 		wants(t, l.Tick(9000, at(ms)))
 		l.mustAck(t, 3, 30, int64(900+ms), 9000, at(ms))

@@ -23,6 +23,7 @@ func TestTimeLimitsOfALeader(t *testing.T) {
 		l := three()
 		l.Committed([]int64{1, 2}, 5)
 		l.mustAck(t, 2, 20, 200, 200, t0)
+		l.mustAck(t, 3, 30, 101, 200, t0)
 		l.Tick(200, now)
 		return l
 	}
@@ -68,7 +69,8 @@ func TestTimeLimitsOfALeader(t *testing.T) {
 	for behind, want := range map[int64]bool{4 << 20: true, 4<<20 + 1: false} {
 		l := three()
 		l.Committed([]int64{1, 2}, 5)
-		l.Tick(100+behind, t0)
+		l.mustAck(t, 3, 30, 101, 101, t0)
+		l.Tick(101+behind, t0)
 		check.Equal(t, fmt.Sprint("invited from ", behind), l.proposed != nil, want)
 	}
 }
