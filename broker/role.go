@@ -59,6 +59,21 @@ func (b *Broker) dismissClients(before time.Time) int {
 	return dismissed
 }
 
+// masterGone implements readiness.Deps.MasterGone.
+func (b *Broker) masterGone() bool {
+	slave, ok := b.ha.(*ha.Slave)
+	return ok && slave.MasterGone()
+}
+
+// endLease ends what rests on users that nothing has confirmed for too long. The pulls that a proxy or another
+// replica has passed on share their connection, so they are answered instead.
+func (b *Broker) endLease() {
+	b.access.EndLease()
+	if b.access.Enabled() {
+		b.polls.AbortAll()
+	}
+}
+
 // SyncStateSetEpoch returns the newest known epoch of the SyncStateSet, or 0 outside controller mode.
 func (b *Broker) SyncStateSetEpoch() int32 {
 	return b.ha.Assigned().SetEpoch

@@ -305,6 +305,7 @@ func (b *Broker) createClusterServices() (err error) {
 		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
 		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
 		Holds: b.server.Gate.Check, Refused: b.names.Refusal,
+		Applied: b.store.Dispatched, MasterGone: b.masterGone, LeaseEnded: b.endLease,
 	})
 	spool, spoolErr := history.OpenSpool(b.fs, b.conf.Load().StorePathRootDir)
 	if spoolErr != nil {

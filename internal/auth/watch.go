@@ -77,6 +77,26 @@ func (ws *Watches) Recheck(c *Checker) {
 	}
 }
 
+// EndThoseOf ends the connections that have a lasting permission of a caller that matches.
+func (ws *Watches) EndThoseOf(matches func(*Caller) bool) {
+	for key := range ws.open.Range {
+		if w := key.(*Watch); w.hasCaller(matches) {
+			w.end()
+		}
+	}
+}
+
+func (w *Watch) hasCaller(matches func(*Caller) bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for g, caller := range w.grants {
+		if g.actions != 0 && matches(&caller) {
+			return true
+		}
+	}
+	return w.overflow
+}
+
 // Add records that a request was authorized. Without actions, it records only the caller. It
 // allocates only the first time, and does not retain the resource's name.
 func (w *Watch) Add(c *Checker, caller *Caller, res Resource, actions Action) {

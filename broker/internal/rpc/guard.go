@@ -49,7 +49,7 @@ type Guard struct {
 // master must meet the rules that were applied meanwhile. A request that is going to wait is also
 // checked on arrival, so that strangers cannot fill a lane.
 func (g *Guard) protect(row route, lane *remoting.Lane, f *Forwarder) remoting.Route {
-	serve := f.place(row.placement, func(r *remoting.Request) error { return g.serve(r, &row) })
+	serve := f.place(row.placement, func(r *remoting.Request) error { return g.serve(r, &row, f) })
 	return remoting.Route{Code: row.code, Serve: func(r *remoting.Request) error {
 		if r.OnLane() {
 			return serve(r)
@@ -73,9 +73,12 @@ func (g *Guard) protect(row route, lane *remoting.Lane, f *Forwarder) remoting.R
 	}}
 }
 
-func (g *Guard) serve(r *remoting.Request, row *route) error {
+func (g *Guard) serve(r *remoting.Request, row *route, f *Forwarder) error {
 	p := &row.permission
 	caller, err := g.admit(r, p)
+	if err == nil {
+		err = g.checkLease(row, &caller, f)
+	}
 	restricted := err == nil && !g.Access.Unrestricted(&caller)
 	if restricted && p.Message != nil {
 		err = g.checkMessage(r, &caller, p.Message)

@@ -28,8 +28,6 @@ const (
 	loadTimeout    = 2 * time.Second
 	// firstLoadTimeout outlasts a reload that waits for a broker that is down.
 	firstLoadTimeout = loadTimeout + time.Second
-	// maxAge is how long the users stay valid while no broker confirms them.
-	maxAge = 30 * time.Second
 )
 
 var errNoUsers = code.New(code.ServiceNotAvailable, "the proxy cannot read the users from any broker")
@@ -118,11 +116,12 @@ func (g *Guard) follow(ctx context.Context, cluster *upstream.Cluster) {
 		case err == nil:
 			confirmed = time.Now()
 			warned = false
-		case time.Since(confirmed) > maxAge:
+		case time.Since(confirmed) > auth.Lease:
 			g.users.Store(nil)
 		case !warned && time.Since(confirmed) > loadTimeout:
 			warned = true
-			g.log.Warn("cannot read the users from any broker; clients are refused if this lasts 30 s", zap.Error(err))
+			g.log.Warn("cannot read the users from any broker; clients are refused if this lasts",
+				zap.Duration("limit", auth.Lease), zap.Error(err))
 		}
 		close(done)
 		if g.Version() != before {

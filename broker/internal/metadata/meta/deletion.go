@@ -381,7 +381,9 @@ func (c *Catalog) boundaries(topics []string) (changes []state.Change) {
 // trimBoundaries forgets the oldest deletions beyond maxDeletions, with their notes. That drops the queues
 // of their topics, so it claims those names. What fails is left to the next call.
 func (c *Catalog) trimBoundaries(term *journal.Term) {
-	isUsed := func(topic string) bool { return c.Topic(topic) != nil || c.IsSystemTopic(topic) || c.isRestoring(topic) }
+	isUsed := func(topic string) bool {
+		return c.Topic(topic) != nil || c.IsSystemTopic(topic) || c.isRestoring(topic)
+	}
 	unused := slices.DeleteFunc(c.deps.Tables.Deletions(), func(d state.Change) bool { return isUsed(d.Topic) })
 	if len(unused) <= maxDeletions {
 		return

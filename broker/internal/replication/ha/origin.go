@@ -193,7 +193,7 @@ func (s *Slave) checkOrigin(ctx context.Context, addr string) {
 	if err != nil {
 		return
 	}
-	if c.match == identity.SameOrigin { // The master may fail before masterAnswers has seen the connection.
+	if c.match == identity.SameOrigin { // The master may fail before askMaster has seen the connection.
 		s.followed.Store(true)
 	}
 	s.mismatch.Store(s.explain(c, addr))

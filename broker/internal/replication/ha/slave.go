@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -28,6 +29,7 @@ type Slave struct {
 	node *replica.FixedSlave
 
 	followed atomic.Bool // This log has agreed with a master's since the start.
+	gone     atomic.Bool // See MasterGone.
 	// These describe the master that has last answered. mismatch is nil unless its log has another origin.
 	mismatch    atomic.Pointer[mismatch]
 	masterGroup atomic.Uint64
@@ -113,10 +115,14 @@ func (s *Slave) findMaster(ctx context.Context) {
 
 // step brings the role in line with the state of the master.
 func (s *Slave) step(ctx context.Context) error {
-	present := s.masterAnswers(ctx)
+	absence := s.askMaster(ctx)
+	present := absence == nil
 	if ctx.Err() != nil {
 		return nil
 	}
+	isUnlisted := len(s.group) > 0 && s.group[0] == ""
+	isDown := isUnlisted || errors.Is(absence, syscall.ECONNREFUSED)
+	s.gone.Store(!present && isDown)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if present {
@@ -144,22 +150,29 @@ func (s *Slave) step(ctx context.Context) error {
 	return nil
 }
 
-func (s *Slave) masterAnswers(ctx context.Context) bool {
+var errUnknownMaster = errors.New("the name servers have not named a master")
+
+// askMaster returns nil if the master answers.
+func (s *Slave) askMaster(ctx context.Context) error {
 	if s.masterAddr == "" {
-		return false
+		return errUnknownMaster
 	}
 	if s.node.Hears() {
 		s.followed.Store(true)
 		if id := s.masterGroup.Load(); id != identity.Unknown && s.mismatch.Load() == nil {
 			s.saveGroup(id, s.masterAddr)
 		}
-		return true
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	_, err := s.fetchHAAddr(ctx, s.masterAddr)
-	return err == nil
+	return err
 }
+
+// MasterGone reports whether the master is known to be down: its port is closed, or the name servers list
+// the group without it.
+func (s *Slave) MasterGone() bool { return s.gone.Load() }
 
 func (s *Slave) follow(ctx context.Context) {
 	if s.follower != nil {

@@ -11,6 +11,7 @@
 //	monitor.go  the driver
 //	joined.go   the condition for becoming ready
 //	judge.go    the conditions for staying ready (pure)
+//	currency.go for how long the replica may have missed changes
 //	survey.go   the questions to the controllers and the other replicas
 //	detour.go   the choice of a detour
 //	disk.go     the test of a troubled replica's disk
@@ -30,6 +31,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 )
@@ -65,6 +67,12 @@ type Deps struct {
 	Holds func() error
 	// Refused returns an error while the name servers refuse this broker. It may be nil.
 	Refused func() error
+	// Applied returns the end of the log that this replica has applied.
+	Applied func() int64
+	// MasterGone reports whether a slave knows that its master is down, and not just out of its reach.
+	MasterGone func() bool
+	// LeaseEnded is called when Unconfirmed has exceeded auth.Lease.
+	LeaseEnded func()
 }
 
 // Monitor tracks the readiness of one broker. Its methods are safe for concurrent use.
@@ -75,15 +83,18 @@ type Monitor struct {
 	joined    atomic.Bool // The broker has been ready.
 	bypassed  atomic.Bool // See Bypassed.
 	dismissed atomic.Int64
+	// unconfirmed is the result of Unconfirmed.
+	unconfirmed atomic.Int64
 
 	schedule schedule // Owned by Run.
 
-	mu      sync.Mutex
-	judge   judge
-	verdict error // The judge's last result.
-	survey  survey
-	probe   question // The test of the disk.
-	detour  string   // The replica through which requests reach the master; empty for none.
+	mu       sync.Mutex
+	judge    judge
+	currency currency
+	verdict  error // The judge's last result.
+	survey   survey
+	probe    question // The test of the disk.
+	detour   string   // The replica through which requests reach the master; empty for none.
 }
 
 // New returns a monitor that only checks whether the broker has joined its group, until Run is called.
@@ -97,7 +108,11 @@ func (m *Monitor) Run(ctx context.Context) error {
 	}
 	g := lifecycle.New(ctx)
 	for range lifecycle.Ticks(ctx, clock.Real{}, tickInterval, m.wake) {
+		hadLease := m.Unconfirmed() <= auth.Lease
 		m.dismiss(cmp.Or(m.step(g), m.exposed(), m.drained()) != nil)
+		if hadLease && m.Unconfirmed() > auth.Lease {
+			m.deps.LeaseEnded()
+		}
 	}
 	return g.Stop()
 }
@@ -116,6 +131,7 @@ func (m *Monitor) step(g *lifecycle.Group) error {
 		m.askLocked(g, role, v.working, now)
 		m.chooseDetourLocked(role, now)
 	}
+	m.confirmLocked(v, keys.EnableControllerMode, now)
 	timeout := time.Duration(keys.ControllerHeartBeatTimeoutMills)*time.Millisecond + electionTime
 	verdict := m.blameDiskLocked(m.judge.step(v, timeout, now))
 	m.probeDiskLocked(now)

@@ -47,7 +47,8 @@ type follower struct {
 	aborted   []string
 	writeTime atomic.Int64 // Of a test of the disk.
 
-	exposed, dismissed atomic.Bool
+	exposed, dismissed   atomic.Bool
+	applied, leasesEnded atomic.Int64
 }
 
 func (f *follower) checkProtection() error {
@@ -107,6 +108,7 @@ func watch(t *testing.T, keys map[string]string, roleAfter time.Duration, later 
 		Peers: f.peers, Ask: f.ask, Abort: func(addr string) { f.aborted = append(f.aborted, addr) },
 		WriteDisk: func() { clock.Pause(t.Context(), time.Duration(f.writeTime.Load())) },
 		Exposed:   f.checkProtection, Dismiss: func(time.Time) int { f.dismissed.Store(true); return 0 },
+		Applied: f.applied.Load, MasterGone: func() bool { return false }, LeaseEnded: func() { f.leasesEnded.Add(1) },
 	})
 	go func() { _ = m.Run(t.Context()) }()
 	time.Sleep(time.Until(f.changes))

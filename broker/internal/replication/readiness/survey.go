@@ -43,6 +43,8 @@ type Report struct {
 	// SyncStateSet is the newest set that the replica knows, and SetEpoch is its epoch.
 	SyncStateSet []int64 `json:"syncStateSet"`
 	SetEpoch     int32   `json:"syncStateSetEpoch"`
+	// Applied is the end of the log that the replica has applied.
+	Applied int64 `json:"appliedOffset,omitempty"`
 }
 
 // hasBetterMaster reports whether the sender has a working master of use to a replica in the given
@@ -61,7 +63,7 @@ func (m *Monitor) Report() Report {
 	defer m.mu.Unlock()
 	return Report{
 		Epoch: role.Epoch, HasMaster: m.deps.Active() || m.workingLocked(role), Unready: m.verdict != nil,
-		SyncStateSet: assigned.SyncStateSet, SetEpoch: assigned.SetEpoch,
+		SyncStateSet: assigned.SyncStateSet, SetEpoch: assigned.SetEpoch, Applied: m.deps.Applied(),
 	}
 }
 
