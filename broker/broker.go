@@ -75,10 +75,11 @@ type Broker struct {
 	addr      string         // the address by which controllers and peers know this broker
 	storeHost netip.AddrPort // addr after name resolution, part of every message id
 
-	tls     *remoting.TLS
-	client  *remoting.Client
-	server  *rpc.Server
-	metrics *metrics.Exporter
+	tls        *remoting.TLS
+	membership *userMembership
+	client     *remoting.Client
+	server     *rpc.Server
+	metrics    *metrics.Exporter
 
 	// discovery has the configuration for the services that call name servers or controllers.
 	discovery *discovery.Broker
@@ -171,6 +172,9 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 		return err
 	}
 	b.fs = b.store.ReserveFS()
+	b.membership = b.openMembership()
+	b.tls.UseUsers(b.membership)
+	b.client.ExtendWith(b.membership.addPass)
 	b.watchTime()
 	if b.server, err = rpc.Listen(cfg, b.tls, ports, b.sendWindow, b.log.Named("remoting")); err != nil {
 		return err

@@ -15,11 +15,13 @@ import (
 	"github.com/castor-mq/castor/namesrv"
 )
 
-// startVirtualNameServer returns the address of a name server on the test's simulated network.
+// startVirtualNameServer returns the address of a name server on the test's simulated network. It admits
+// every broker, so that the brokers' own checks meet the strangers.
 func startVirtualNameServer(t *testing.T) string {
 	host, network := newHost(t)
 	cfg := conf.Default[conf.Namesrv]()
 	cfg.BindAddress = host
+	cfg.ClusterAuthMode = "permissive"
 	s := check.Must(namesrv.New(cfg, namesrv.Options{
 		Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{}), Net: network,
 	}))

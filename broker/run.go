@@ -156,6 +156,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("cold storage settings", b.archive.Run)
 	g.Go("backups", b.backups.Run)
 	g.Go("saved files", func(ctx context.Context) error { return b.savedFiles.Run(ctx, b.clk, b.log) })
+	g.Go("membership", b.membership.Run)
 	g.Go("certificates", b.tls.Run)
 	b.server.Start(g)
 	g.Go("metrics", b.metrics.Run)

@@ -58,7 +58,7 @@ type TLS struct {
 	ClusterSecretFile string `conf:"clusterSecretFile" apply:"deny"`
 	// File of the authorities whose client certificates prove membership, PEM.
 	ClusterTrustCertPath string `conf:"clusterTrustCertPath" apply:"deny"`
-	// With either file, permissive also works with servers that prove nothing, for a rolling change.
+	// With either file or with users, permissive also works with servers that prove nothing, for a rolling change.
 	// inbound is enforcing, except that the name servers, and the servers that a tool calls, may be Apache's.
 	ClusterAuthMode string `conf:"clusterAuthMode" default:"enforcing" enum:"permissive,inbound,enforcing" apply:"deny"`
 	// IP addresses and CIDR blocks that may send a PROXY header, separated by commas.

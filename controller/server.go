@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth/pass"
 	"github.com/castor-mq/castor/internal/auth/superuser"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -68,6 +69,7 @@ type Server struct {
 	metrics  *metrics
 	admin    *remoting.Lane
 	gate     *superuser.Gate
+	passes   *pass.Keeper
 	work     *lifecycle.Group // set by Run
 	wake     lifecycle.Signal // something has changed that the overseer must look at
 	probes   chan struct{}    // one token per knock
@@ -140,6 +142,8 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 	}
 	s.store.reserveFS = opts.FS
 	s.conflicts = record.OpenConflicts(s.fs, s.store.path(record.ConflictsFile), s.clock, s.log)
+	s.passes = pass.OpenKeeper(s.fs, s.store.path("membership"), s.tls.Permissive(), s.clock, s.log)
+	s.client.ExtendWith(s.AddPass)
 	if err = s.assemble(self, peers, port, opts); err != nil {
 		s.Close()
 		return nil, err
@@ -210,6 +214,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.gate.Lane.Run(g)
 	s.notify.run(g)
 	g.Go("certificates", s.tls.Run)
+	g.Go("membership", s.passes.Run)
 	g.Go("remoting", s.remote.Run)
 	g.Go("quorum", s.node.run)
 	g.Go("rivals", s.node.watchRivals)

@@ -256,7 +256,7 @@ func (t *transport) deliver(ctx context.Context, l *line, parcels []parcel) erro
 			continue
 		}
 		e := envelope{What: p.what, Cluster: t.store.cluster.Load(), From: t.self, To: l.to, Content: content}
-		if err := conn.Oneway(quorumCode, t.node.info(), e.append(nil)); err != nil {
+		if err := conn.Oneway(quorumCode, t.client.Extended(quorumCode, t.node.info()), e.append(nil)); err != nil {
 			return err
 		}
 		content = nil

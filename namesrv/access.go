@@ -5,10 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/auth/pass"
 	"github.com/castor-mq/castor/internal/auth/superuser"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
+
+// membersSuffix follows kvConfigPath in the name of the folder of package pass.
+const membersSuffix = ".membership"
 
 // isPublic reports whether clients may send a request. Every other request, including any that is
 // added to the route table later, is reserved for members of the cluster, or passes the gate.
@@ -27,7 +31,9 @@ func (s *Server) admits(c code.Request) bool { return isPublic(c) || s.gate.Deci
 
 // newGate returns the gate for the requests of Apache RocketMQ's tools. Run gives it its transport.
 func (s *Server) newGate() *superuser.Gate {
+	folder := s.cfg.Load().KvConfigPath + membersSuffix
 	return &superuser.Gate{
+		IsPublic: isPublic, Members: pass.OpenKeeper(s.fs, folder, s.tls.Permissive(), s.clock, s.log),
 		Codes: []code.Request{
 			code.DeleteTopicInNamesrv, code.WipeWritePermOfBroker, code.AddWritePermOfBroker,
 			code.PutKVConfig, code.DeleteKVConfig, code.GetNamesrvConfig, code.UpdateNamesrvConfig,

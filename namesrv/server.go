@@ -149,6 +149,7 @@ func (s *Server) Run(ctx context.Context) error {
 		lane.Run(g)
 	}
 	g.Go("certificates", s.tls.Run)
+	g.Go("membership", s.gate.Members.Run)
 	g.Go("warmup", func(ctx context.Context) error { return s.warmup.run(ctx, s.clock) })
 	g.Go("roster", s.roster.run)
 	g.Go("compacted topics", s.storeKeyHolders)

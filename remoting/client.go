@@ -18,6 +18,7 @@ type Client struct {
 	tls    *tls.Config
 	enc    header.Encoding
 	sign   func(header.Appender, []byte) header.Appender
+	extend func(code.Request, header.Appender) header.Appender
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // dials and readers
@@ -59,7 +60,21 @@ func (cl *Client) UseEncoding(e header.Encoding) { cl.enc = e }
 // the methods of a Conn. Call it before the first request.
 func (cl *Client) SignWith(sign func(h header.Appender, body []byte) header.Appender) { cl.sign = sign }
 
-func (cl *Client) signed(h header.Appender, body []byte) header.Appender {
+// ExtendWith is like SignWith for further fields, which the signature then covers.
+func (cl *Client) ExtendWith(extend func(code.Request, header.Appender) header.Appender) {
+	cl.extend = extend
+}
+
+// Extended returns h with the fields of ExtendWith, for a request that is sent on a Conn.
+func (cl *Client) Extended(rc code.Request, h header.Appender) header.Appender {
+	if cl.extend == nil {
+		return h
+	}
+	return cl.extend(rc, h)
+}
+
+func (cl *Client) signed(rc code.Request, h header.Appender, body []byte) header.Appender {
+	h = cl.Extended(rc, h)
 	if cl.sign == nil {
 		return h
 	}
@@ -72,7 +87,7 @@ func (cl *Client) Call(ctx context.Context, addr string, rc code.Request, h head
 	if err != nil {
 		return nil, err
 	}
-	return c.Call(ctx, rc, cl.signed(h, body), body)
+	return c.Call(ctx, rc, cl.signed(rc, h, body), body)
 }
 
 // Oneway sends a request that wants no reply.
@@ -81,7 +96,7 @@ func (cl *Client) Oneway(ctx context.Context, addr string, rc code.Request, h he
 	if err != nil {
 		return err
 	}
-	return c.Oneway(rc, cl.signed(h, body), body)
+	return c.Oneway(rc, cl.signed(rc, h, body), body)
 }
 
 // TryOneway is Oneway if there is a connection to addr, and otherwise returns ErrClosed. It never blocks.
@@ -90,7 +105,7 @@ func (cl *Client) TryOneway(addr string, rc code.Request, h header.Appender, bod
 	if c == nil {
 		return ErrClosed
 	}
-	return c.Oneway(rc, cl.signed(h, body), body)
+	return c.Oneway(rc, cl.signed(rc, h, body), body)
 }
 
 // established returns the entry of addr and its connection, which is nil unless a dial has succeeded.

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -32,6 +33,8 @@ type cluster struct {
 	isReplica   func(netip.Addr) bool             // may be nil
 	network     netw.Network                      // see UseNetwork
 	foreign     atomic.Pointer[func(string) bool] // see AllowForeign
+	users       membership.Users                  // see UseUsers
+	standIn     func() (tls.Certificate, error)   // for the proof of a user at a server without TLS
 	unproven    atomic.Int64
 	nextWarning atomic.Int64 // in nowMs
 }
@@ -50,7 +53,7 @@ func (t *TLS) IsMember() bool { return t.members() != nil }
 
 // MembershipEnforced reports whether the cluster's own requests need a proof of membership.
 func (t *TLS) MembershipEnforced() bool {
-	return t.members() != nil && t.keys.ClusterAuthMode != "permissive"
+	return t.members() != nil && !t.Permissive()
 }
 
 // Unproven counts the requests, replication connections and PROXY headers that needed a proof of
@@ -165,7 +168,7 @@ func (t *TLS) recordUnproven(action, from string, refused bool) {
 	next := t.cluster.nextWarning.Load()
 	now := nowMs()
 	if now >= next && t.cluster.nextWarning.CompareAndSwap(next, now+warnInterval.Milliseconds()) {
-		t.log.Warn("a caller has not proved membership of the cluster (clusterSecretFile or a certificate); "+
+		t.log.Warn("a caller has not proved membership of the cluster (by a secret, certificate or user); "+
 			"it is served all the same unless refused is true", zap.String("action", action),
 			zap.String("peer", from), zap.Bool("refused", refused), zap.Int64("total", total))
 	}

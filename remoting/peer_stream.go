@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+
+	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
 // tlsHandshakeByte starts every TLS connection.
@@ -23,6 +25,9 @@ func (t *TLS) DialPeer(ctx context.Context, addr string, allowPlain bool) (net.C
 		return n.Dial(ctx, addr)
 	}
 	if nc, err := t.dialMember(ctx, addr, nil, false); nc != nil || err != nil {
+		return nc, err
+	}
+	if nc, err := t.dialAsUser(ctx, addr); nc != nil || err != nil {
 		return nc, err
 	}
 	var dialer net.Dialer
@@ -78,27 +83,52 @@ func (t *TLS) AcceptPeer(ctx context.Context, nc *net.TCPConn, allowPlain bool) 
 	}
 	stream := net.Conn(nc)
 	member := false
+	needsUser := t.users() != nil && t.users().Requires(nc.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap())
 	if first == tlsHandshakeByte {
-		var ordinary *tls.Config
-		if t.Mode() != TLSDisabled {
-			ordinary = t.Server()
-		}
 		socket := newBacklogConn(nc, nc)
 		var tc *tls.Conn
-		if tc, member, err = t.members().Accept(ctx, socket, ordinary); err != nil {
+		if tc, member, err = t.acceptTLSPeer(ctx, socket, allowPlain, needsUser); err != nil {
 			return nil, err
 		}
 		stream = socket.nonblocking(tc)
 	} else if !allowPlain {
 		return nil, errPlaintext
 	}
-	if !member && t.members() != nil {
-		t.recordUnproven("replication", nc.RemoteAddr().String(), t.MembershipEnforced())
-		if t.MembershipEnforced() {
-			return nil, errNotMember
-		}
+	if member {
+		return stream, nil
+	}
+	if needsUser || t.members() != nil {
+		t.recordUnproven("replication", nc.RemoteAddr().String(), needsUser || t.MembershipEnforced())
+	}
+	switch {
+	case t.MembershipEnforced():
+		return nil, errNotMember
+	case needsUser:
+		return nil, errNoUser
 	}
 	return stream, nil
+}
+
+// acceptTLSPeer runs the handshake of AcceptPeer, and reports whether the client has proved membership.
+func (t *TLS) acceptTLSPeer(
+	ctx context.Context, nc net.Conn, allowPlain, needsUser bool,
+) (tc *tls.Conn, member bool, err error) {
+	var ordinary *tls.Config
+	if t.Mode() != TLSDisabled {
+		ordinary = t.Server()
+	}
+	if t.users() != nil {
+		ordinary = t.offerUserProof(ordinary, allowPlain)
+	}
+	tc, member, err = t.members().Accept(ctx, nc, ordinary)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case provesUser(tc):
+		proven, err := membership.CheckUser(tc, t.users(), needsUser && !member)
+		return tc, member || proven, err
+	}
+	return tc, member, nil
 }
 
 // handshake returns the decrypted stream of nc, which reads from tcp, and reports whether the client

@@ -15,6 +15,7 @@ import (
 	"io/fs"
 	"math/big"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -92,6 +93,7 @@ func NewTLS(keys conf.TLS, files Files, clk clock.Clock, log *zap.Logger) (*TLS,
 	keys.TLSServerAuthClient = keys.TLSServerAuthClient || keys.TLSServerTrustCertPath != ""
 	keys.TLSClientAuthServer = keys.TLSClientAuthServer || keys.TLSClientTrustCertPath != ""
 	t := &TLS{keys: keys, files: files, clk: clk, log: log, seen: map[string][sha256.Size]byte{}}
+	t.cluster.standIn = sync.OnceValues(func() (tls.Certificate, error) { return selfSigned(clk.Now()) })
 	var err error
 	if t.cluster.proxies, err = membership.ParseNetworks(keys.TrustedProxyAddresses); err != nil {
 		return nil, fmt.Errorf("trustedProxyAddresses: %w", err)
@@ -124,6 +126,11 @@ func (t *TLS) Client() *tls.Config {
 	if !t.keys.TLSEnable {
 		return nil
 	}
+	return t.clientConfig()
+}
+
+// clientConfig is Client, but does not need tls.enable.
+func (t *TLS) clientConfig() *tls.Config {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true} //nolint:gosec // see VerifyConnection
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		if certs := t.client.Load().certs; len(certs) > 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -104,6 +105,11 @@ func (f *Files) Admin() *User {
 		return u
 	}
 	return nil
+}
+
+// Whitelists reports whether an address is in globalWhiteRemoteAddresses.
+func (f *Files) Whitelists(addr netip.Addr) bool {
+	return f != nil && f.rules.Load().addresses.contains(addr.WithZone(""))
 }
 
 // Users returns all accounts, sorted by name.

@@ -28,6 +28,8 @@ const (
 	// RepeatedField marks a send of which an earlier attempt may have been stored. In the answer, it says that
 	// the master has looked for that attempt.
 	RepeatedField = HopField + "Repeated"
+	// ActionField, in CHECK_SUPER_USER, names an action on the cluster that does as well as a super user.
+	ActionField = HopField + "Action"
 	// HopWaitedField holds the milliseconds for which a replica has been repeating a poll.
 	HopWaitedField = HopField + "Waited"
 	// PollSliceField limits how long the master holds one part of a forwarded poll.

@@ -57,16 +57,17 @@ type fixture struct {
 	attempts int
 }
 
-func start(t *testing.T) *fixture { return startWithSecret(t, "") }
+func start(t *testing.T) *fixture { return startWith(t, testcluster.Options{}) }
 
-// startWithSecret gives the servers a cluster secret, unless the file's name is empty. The tools lack it.
-// A simulated network has no such secret, so this needs real time.
-func startWithSecret(t *testing.T, file string) *fixture {
-	c := testcluster.Start(t, testcluster.Options{SecretFile: file, Keys: testcluster.Keys{
+// startWith can give the servers a cluster secret, which the tools lack. A simulated network has no such
+// secret, so that needs real time.
+func startWith(t *testing.T, o testcluster.Options) *fixture {
+	o.Keys = testcluster.Keys{
 		"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"initAuthenticationUser":               `{"username":"root","password":"root-secret"}`,
 		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"inner-secret"}`,
-	}})
+	}
+	c := testcluster.Start(t, o)
 	f := &fixture{Cluster: c, t: t, signer: root, user: c.As(root.AccessKey, root.SecretKey), dir: t.TempDir()}
 	for _, name := range []string{"a", "b"} {
 		server := f.AddBroker(testcluster.Keys{"brokerName": name})

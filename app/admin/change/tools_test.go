@@ -331,7 +331,7 @@ func (f *fixture) expectRefused(words string, commands ...string) {
 }
 
 func TestAnOrderedTopicStaysWholeIfTheNameServersRefuseTheUser(t *testing.T) {
-	f := startWithSecret(t, testcluster.SecretFile(t))
+	f := startWith(t, testcluster.Options{SecretFile: testcluster.SecretFile(t)})
 	f.must("castor user create topics -password-file DIR/password -allow Topic:*=All -allow Group:*=All " +
 		"-allow Cluster:*=Get,List")
 	f.prepare(change{before: []string{createOrdered, "mqadmin exportMetadata -f DIR" + inCluster}})
@@ -349,7 +349,7 @@ func TestAnOrderedTopicStaysWholeIfTheNameServersRefuseTheUser(t *testing.T) {
 
 func TestAnOrderedTopicKeepsItsListIfTheBrokersRefuseTheUser(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := start(t)
+		f := startWith(t, testcluster.Options{NamesKeys: testcluster.Keys{"clusterAuthMode": "permissive"}})
 		f.prepare(change{before: []string{createOrdered}})
 		f.must("castor user create reader -password-file DIR/password -allow Topic:*=Get,List " +
 			"-allow Group:*=Get,List -allow Cluster:*=Get,List")

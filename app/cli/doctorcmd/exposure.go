@@ -8,7 +8,9 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/auth/membership"
+	"github.com/castor-mq/castor/internal/cluster"
 )
 
 // clusterExposures lists the access that a broker, its name servers and its controllers leave open.
@@ -16,6 +18,10 @@ import (
 func clusterExposures(ctx context.Context, admin *adminclient.Client, broker map[string]string) []string {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
+	// Only a request without a signature shows whether users have closed a server.
+	unsigned := admin.Config
+	unsigned.Credentials = auth.Credentials{}
+	stranger := &adminclient.Client{Client: cluster.New(unsigned), Clock: admin.Clock}
 	var servers []string
 	var mu sync.Mutex
 	var calls sync.WaitGroup
@@ -31,8 +37,9 @@ func clusterExposures(ctx context.Context, admin *adminclient.Client, broker map
 			})
 		}
 	}
-	ask(broker["namesrvAddr"], admin.NameServerConfig, "name server %s: anyone can register brokers and delete routes")
-	ask(broker["controllerAddr"], admin.ControllerConfig, "controller %s: anyone can elect masters and join raft")
+	ask(broker["namesrvAddr"], stranger.NameServerConfig,
+		"name server %s: anyone can register brokers and delete routes")
+	ask(broker["controllerAddr"], stranger.ControllerConfig, "controller %s: anyone can elect masters and join raft")
 	calls.Wait()
 	slices.Sort(servers)
 	open := membership.Exposures(broker)

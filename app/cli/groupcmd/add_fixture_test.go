@@ -36,7 +36,7 @@ func startGrowing(t *testing.T, keys testcluster.Keys, groups ...string) *growin
 }
 
 func startGrowingWith(t *testing.T, o testcluster.Options, groups ...string) *growing {
-	o.NamesKeys = testcluster.Keys{"orderMessageEnable": "true"}
+	o.NamesKeys = testcluster.Merge(o.NamesKeys, testcluster.Keys{"orderMessageEnable": "true"})
 	c := testcluster.Start(t, o)
 	g := &growing{Cluster: c, t: t, addr: map[string]string{}}
 	var root auth.Credentials

@@ -112,7 +112,8 @@ func TestAddAndRetireNameAGroupThatIsDown(t *testing.T) {
 
 func TestAGroupMustBeFitForTheClientsOfTheOthers(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		g := startGrowing(t, rootKeys, "a")
+		admitsAll := testcluster.Keys{"clusterAuthMode": "permissive"}
+		g := startGrowingWith(t, testcluster.Options{Keys: rootKeys, NamesKeys: admitsAll}, "a")
 		g.setUp("updateTopic -b @a -t t")
 		g.addr["b"] = g.AddBroker(testcluster.Keys{
 			"brokerName": "b", "authenticationEnabled": "false", "authorizationEnabled": "false",

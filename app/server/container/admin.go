@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth/superuser"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting"
@@ -31,10 +32,10 @@ const (
 func (c *Container) listen(cfg *conf.Container) error {
 	c.lane = remoting.NewLane("admin", adminWorkers, adminQueue, 0)
 	router := remoting.NewRouter(c.opts.Log, []remoting.Route{
-		{Code: code.AddBroker, Lane: c.lane, Serve: remoting.On(c.addBroker)},
-		{Code: code.RemoveBroker, Lane: c.lane, Serve: remoting.On(c.removeBroker)},
-		{Code: code.GetBrokerConfig, Lane: c.lane, Serve: c.getConfig},
-		{Code: code.UpdateBrokerConfig, Lane: c.lane, Serve: c.updateConfig},
+		{Code: code.AddBroker, Lane: c.lane, Serve: c.guarded(remoting.On(c.addBroker))},
+		{Code: code.RemoveBroker, Lane: c.lane, Serve: c.guarded(remoting.On(c.removeBroker))},
+		{Code: code.GetBrokerConfig, Lane: c.lane, Serve: c.guarded(c.getConfig)},
+		{Code: code.UpdateBrokerConfig, Lane: c.lane, Serve: c.guarded(c.updateConfig)},
 	})
 	router.Before = func(r *remoting.Request) error {
 		if r.FromPeer() {
@@ -71,6 +72,29 @@ func (c *Container) checkCaller(local string) error {
 		return code.New(code.NoPermission, "a broker uses access control, so the container answers only on loopback")
 	}
 	return nil
+}
+
+// guarded reserves a request for members and super users while a broker runs that refuses strangers. It must
+// be served in a lane.
+func (c *Container) guarded(serve func(*remoting.Request) error) func(*remoting.Request) error {
+	return func(r *remoting.Request) error {
+		var addrs []string
+		for _, t := range c.list() {
+			if b := t.broker.Load(); b != nil && b.Serving() && b.RefusesStrangers() {
+				addrs = append(addrs, b.Addr())
+			}
+		}
+		if r.FromPeer() || len(addrs) == 0 {
+			return serve(r)
+		}
+		client := c.tls.NewClient(nil)
+		defer client.Close()
+		gate := superuser.Gate{TLS: c.tls, Transport: client, Brokers: func() []string { return addrs }}
+		if err := gate.Check(r); err != nil {
+			return err
+		}
+		return serve(r)
+	}
 }
 
 // permittedFile returns the file that a request names. The refusal does not tell whether it exists.

@@ -28,6 +28,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/dledger"
 )
 
@@ -50,6 +52,7 @@ type Voter struct {
 	group      *lifecycle.Group
 	configured []conf.Peer
 	isMaster   atomic.Pointer[func() bool]
+	running    atomic.Pointer[controller.Server] // The controller that has been started last.
 
 	id      string
 	members []conf.Peer // Those that the controller was opened with.
@@ -88,6 +91,7 @@ func StartIn(n netw.Network, cfg *conf.Broker, clk clock.Clock, log *zap.Logger)
 	v.emptied = errors.Is(err, fs.ErrNotExist)
 	tls.UseNetwork(n)
 	v.client = tls.NewClient(nil)
+	v.client.ExtendWith(v.addPass)
 	v.group = lifecycle.New(context.Background())
 	v.group.Go("certificates", tls.Run)
 	s, err := v.open(v.group.Context())
@@ -116,6 +120,14 @@ func (v *Voter) Stop() {
 		_ = v.group.Stop() // supervise logs the errors.
 		v.client.Close()
 	}
+}
+
+// addPass lets a new member ask to join a quorum whose brokers have users. Its own broker teaches it the pass.
+func (v *Voter) addPass(rc code.Request, h header.Appender) header.Appender {
+	if s := v.running.Load(); s != nil {
+		return s.AddPass(rc, h)
+	}
+	return h
 }
 
 func (v *Voter) path(name string) string {
@@ -179,6 +191,7 @@ func (v *Voter) setID(id string) error {
 }
 
 func (v *Voter) run(ctx context.Context, s *controller.Server) error {
+	v.running.Store(s)
 	s.AwaitCandidates(len(v.configured))
 	g := lifecycle.New(ctx)
 	g.Go("controller", s.Run)

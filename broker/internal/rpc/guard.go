@@ -41,6 +41,8 @@ type Guard struct {
 	Addr     func() string
 	// Refresh takes over the definitions of other broker groups, before a request changes one.
 	Refresh func()
+	// IsController reports whether a request without a member's connection comes from a controller.
+	IsController func(r *remoting.Request, from netip.Addr) bool
 }
 
 // protect returns the route of a row whose permission is enforced.
@@ -113,6 +115,8 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 	switch {
 	case err != nil:
 		return caller, err
+	case p.takesStatedAction && g.mayPerformStatedAction(r, &caller):
+		return caller, nil
 	case p.role != nil:
 		return caller, p.role(g, caller)
 	}

@@ -14,6 +14,8 @@ type permission struct {
 	// role replaces Needs for requests that rules alone do not decide. It applies even while access
 	// control is off.
 	role func(*Guard, auth.Caller) error
+	// takesStatedAction also admits a user who may perform the action of rocketmq.ActionField on the cluster.
+	takesStatedAction bool
 	// peer admits another server of the cluster without a user.
 	peer func(*Guard, *remoting.Request) bool
 	// groups returns the consumer groups that the request creates or changes. See Guard.checkParents.
@@ -36,7 +38,7 @@ var (
 	getUsers      = permission{role: managesUsers(auth.Get)}
 	updateUsers   = permission{role: managesUsers(auth.Update)}
 	superOnly     = permission{role: (*Guard).requireSuper}
-	signedBySuper = permission{role: (*Guard).requireSuperSignature}
+	signedBySuper = permission{role: (*Guard).requireAdministrator, takesStatedAction: true}
 	memberOrSuper = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
 	peerOnly      = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
 	replicaOnly   = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -32,8 +33,25 @@ func (g *Guard) requireSuperSignature(caller auth.Caller) error {
 	return g.Access.Refuse(&caller, "this request needs the signature of a super user")
 }
 
+// requireAdministrator is requireSuperSignature, but also admits an account of the ACL files with admin: true.
+func (g *Guard) requireAdministrator(caller auth.Caller) error {
+	if caller.IsAdmin() && caller.User.File() != "" {
+		return nil
+	}
+	return g.requireSuperSignature(caller)
+}
+
+func (g *Guard) mayPerformStatedAction(r *remoting.Request, caller *auth.Caller) bool {
+	stated := auth.Field(&r.Command, rocketmq.ActionField)
+	if stated == "" || !caller.Verified {
+		return false
+	}
+	action, err := auth.ParseActions([]string{stated})
+	return err == nil && g.Access.Allows(caller, auth.Cluster(g.Config().BrokerClusterName), action)
+}
+
 // requireMaster is requireSuper, but a slave also admits the restricted admin of the ACL files with
-// which its master signs. Without a cluster secret, the master's replication port serves the same log.
+// which its master signs. The master's replication port serves it the same log.
 func (g *Guard) requireMaster(caller auth.Caller) error {
 	if caller.IsAdmin() && caller.User == g.Access.Files.Server() && g.Config().BrokerRole == "SLAVE" {
 		return nil
@@ -61,16 +79,16 @@ func (g *Guard) requireServer(caller auth.Caller) error {
 // isMember reports whether a server of the cluster sent the request on its own behalf.
 func (g *Guard) isMember(r *remoting.Request) bool { return r.FromPeer() && !isForwarded(r) }
 
-// isController falls back on the sender's address in a cluster that has only Java's keys.
+// isController also admits the controllers of a cluster without a secret.
 func (g *Guard) isController(r *remoting.Request) bool {
 	if g.isMember(r) {
 		return true
 	}
-	return !isForwarded(r) && g.Access.IsControllerHost(peerAddr(r).Addr())
+	return !isForwarded(r) && g.IsController(r, peerAddr(r).Addr())
 }
 
 // mayFindReplicationPort admits a new replica that has only Java's keys, and so may know no user.
-// In controller mode the request changes nothing, and the port is open anyway.
+// In controller mode the request changes nothing, and the port has its own check.
 func (g *Guard) mayFindReplicationPort(r *remoting.Request) bool {
 	cfg := g.Config()
 	isOpen := cfg.EnableControllerMode && cfg.InnerClientAuthenticationCredentials == ""

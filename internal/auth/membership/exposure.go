@@ -22,10 +22,11 @@ func Exposures(config map[string]string) (open []string) {
 		"users can end each other's transactions and forge dead letters (set enforceMessageOwners)")
 	add(authenticates && on("authLogOnly"), "requests that fail access control are served (remove authLogOnly)")
 	remedy := "clusterSecretFile"
-	if config["clusterSecretFile"]+config["clusterTrustCertPath"] != "" {
+	if config["clusterSecretFile"]+config["clusterTrustCertPath"] != "" || config["clusterAuthMode"] == "permissive" {
 		remedy = "clusterAuthMode=enforcing"
 	}
-	add(!Enforced(config), "anyone can act as a server of this cluster (set "+remedy+")")
+	usersStandIn := authenticates && !on("authLogOnly") && config["clusterAuthMode"] != "permissive"
+	add(!Enforced(config) && !usersStandIn, "anyone can act as a server of this cluster (set "+remedy+")")
 	add(!Enforced(config) && !authenticates && config["trustedProxyAddresses"] == "",
 		"a PROXY header can claim any client address (set trustedProxyAddresses)")
 	add(on("enableJavaReplication"), "Java's replication protocol is unprotected (remove enableJavaReplication)")

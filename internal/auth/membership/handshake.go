@@ -63,7 +63,7 @@ func (c *Credentials) Accept(ctx context.Context, nc net.Conn, ordinary *tls.Con
 	cfg := ordinary
 	if c != nil {
 		cfg = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			return c.serverConfig(hello.SupportedProtos, ordinary)
+			return c.serverConfig(hello, ordinary)
 		}}
 	}
 	if cfg == nil {
@@ -91,9 +91,9 @@ func MayBeOffered(hello []byte) bool {
 // ErrTLSDisabled is returned by Accept for an ordinary TLS client of a server without TLS.
 var ErrTLSDisabled = errors.New("a client's TLS connection is refused, because TLS is disabled on this server")
 
-func (c *Credentials) serverConfig(offered []string, ordinary *tls.Config) (*tls.Config, error) {
+func (c *Credentials) serverConfig(hello *tls.ClientHelloInfo, ordinary *tls.Config) (_ *tls.Config, err error) {
 	for _, protocol := range c.protocols() {
-		if slices.Contains(offered, protocol) {
+		if slices.Contains(hello.SupportedProtos, protocol) {
 			return &tls.Config{
 				MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, SessionTicketsDisabled: true,
 				Certificates: []tls.Certificate{*c.certificate(protocol)},
@@ -103,6 +103,11 @@ func (c *Credentials) serverConfig(offered []string, ordinary *tls.Config) (*tls
 	}
 	if ordinary == nil {
 		return nil, ErrTLSDisabled
+	}
+	if choose := ordinary.GetConfigForClient; choose != nil {
+		if ordinary, err = choose(hello); err != nil {
+			return nil, err
+		}
 	}
 	if c.Authorities != nil && ordinary.ClientAuth == tls.NoClientCert {
 		ordinary = ordinary.Clone()

@@ -50,7 +50,7 @@ func FuzzParse(f *testing.F) {
 
 func TestExposures(t *testing.T) {
 	for key, value := range map[string]string{
-		"authenticationEnabled": "false", "authorizationEnabled": "false", "clusterSecretFile": "",
+		"authenticationEnabled": "false", "authorizationEnabled": "false",
 		"clusterAuthMode": "permissive", "tls.server.mode": "permissive", "enableJavaReplication": "true",
 		"authLogOnly": "true", "enforceMessageOwners": "false",
 	} {
@@ -61,6 +61,12 @@ func TestExposures(t *testing.T) {
 		config[key] = value
 		if open := Exposures(config); len(open) != 1 || !strings.Contains(open[0], key) {
 			t.Errorf("%s=%s: %q", key, value, open)
+		}
+	}
+	for users, want := range map[string]bool{"true": false, "false": true} {
+		open := strings.Join(Exposures(map[string]string{"aclEnable": users}), "; ")
+		if strings.Contains(open, "clusterSecretFile") != want {
+			t.Errorf("aclEnable=%s without a secret: %s", users, open)
 		}
 	}
 }

@@ -835,8 +835,14 @@ var lockers = map[string][]string{
 	"internal/auth/audit.go": {
 		"reserveLine",
 	},
+	"internal/auth/pass/keeper.go": {
+		"Closed", "OpenKeeper.func", "Pass", "change",
+	},
+	"internal/auth/pass/pass.go": {
+		"Derive",
+	},
 	"internal/auth/watch.go": {
-		"Add", "Allows", "Close", "valid",
+		"Add", "Allows", "Close", "hasCaller", "valid",
 	},
 	"internal/base/clock/clock.go": {
 		"Reset", "Reset.func", "Stop",

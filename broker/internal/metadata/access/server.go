@@ -1,0 +1,49 @@
+package access
+
+import (
+	"github.com/castor-mq/castor/internal/auth"
+)
+
+// Server returns the user by which this broker shows that it belongs to its cluster, or none. It is the one
+// as which the broker signs. If its files name none, any super user of its log will do.
+func (s *Service) Server() auth.Credentials {
+	if s.inner.AccessKey != "" || !s.Enabled() {
+		return s.inner
+	}
+	if u := s.lookup(s.initial.AccessKey); isUsableSuper(u) {
+		return u.Credentials()
+	}
+	if u := s.Files.Server(); u != nil {
+		return u.Credentials()
+	}
+	var first auth.Credentials
+	for name, e := range s.deps.State.all() {
+		comesFirst := first.AccessKey == "" || name < first.AccessKey
+		if comesFirst && isUsableSuper(e.user) {
+			first = e.user.Credentials()
+		}
+	}
+	return first
+}
+
+func isUsableSuper(u *auth.User) bool { return u != nil && u.Super && !u.Disabled && u.Secret != nil }
+
+// ServerPasswords returns the passwords with which a user shows that a broker belongs to the cluster. A super
+// user can read the password of the inner one, so it gains nothing by this.
+func (s *Service) ServerPasswords(name string) (passwords []string) {
+	if s.IsInner(name) {
+		passwords = append(passwords, s.inner.SecretKey)
+	}
+	u, _ := s.User(name) // This lookup does not fail.
+	signsForFiles := u != nil && u == s.Files.Server()
+	if isUsableSuper(u) || signsForFiles {
+		passwords = append(passwords, u.Credentials().SecretKey)
+	}
+	return passwords
+}
+
+// HasAdministrator reports whether anybody could sign the commands for a closed name server or controller.
+func (s *Service) HasAdministrator() bool {
+	hasOnlyFiles := s.Files != nil && s.Signer() == ""
+	return !hasOnlyFiles || s.Files.Admin() != nil
+}

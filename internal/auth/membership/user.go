@@ -1,0 +1,101 @@
+package membership
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+)
+
+// UserProtocol is the ALPN name of the proof of a broker that has a user but no cluster secret.
+//
+// After the handshake the client sends the length of the user's name in two bytes, the name, and an HMAC-SHA256
+// under the password of a value that is exported from the TLS session. The server answers with one byte. It
+// sends nothing that depends on a password, so a stranger gets nothing from which to guess one.
+const UserProtocol = "castor-user/1"
+
+const (
+	refusal          = 0
+	maxUserNameBytes = 1 << 10
+)
+
+// ErrRefusedUser is the result of a proof that the server does not accept.
+var ErrRefusedUser = errors.New("the other broker does not know this one's user as a super user with that " +
+	"password; give all brokers the same innerClientAuthenticationCredentials")
+
+// Users is what a broker's users mean for its replication port.
+type Users interface {
+	// Own returns the user that this broker proves. The name is empty if there is none.
+	Own() (name, password string)
+	// Passwords returns those with which a user proves membership. There are none for an ordinary user.
+	Passwords(name string) []string
+	// Requires reports whether a connection from an address needs a proof.
+	Requires(from netip.Addr) bool
+}
+
+// ProveUser runs the client's side on a connection that has negotiated UserProtocol.
+func ProveUser(ctx context.Context, tc *tls.Conn, name, password string) error {
+	proof, err := userProof(tc, password)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = tc.NetConn().Close() })
+	answer := make([]byte, 1)
+	_, err = tc.Write(slices.Concat([]byte{byte(len(name) >> 8), byte(len(name))}, []byte(name), proof))
+	if err == nil {
+		_, err = io.ReadFull(tc, answer)
+	}
+	if !stop() {
+		err = ctx.Err()
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("prove this broker's user: %w", err)
+	case answer[0] != confirmation:
+		return ErrRefusedUser
+	}
+	return nil
+}
+
+// CheckUser runs the server's side, and reports whether the proof holds. The client is told to go on if it
+// does, or if it is not required.
+func CheckUser(tc *tls.Conn, users Users, required bool) (proven bool, _ error) {
+	var size [2]byte
+	if _, err := io.ReadFull(tc, size[:]); err != nil {
+		return false, err
+	}
+	n := int(size[0])<<8 | int(size[1])
+	if n > maxUserNameBytes {
+		return false, fmt.Errorf("the user's name in a proof of membership has %d bytes", n)
+	}
+	claim := make([]byte, n+sha256.Size)
+	if _, err := io.ReadFull(tc, claim); err != nil {
+		return false, err
+	}
+	proven = slices.ContainsFunc(users.Passwords(string(claim[:n])), func(password string) bool {
+		want, err := userProof(tc, password)
+		return err == nil && hmac.Equal(want, claim[n:])
+	})
+	answer := byte(confirmation)
+	if required && !proven {
+		answer = refusal
+	}
+	_, err := tc.Write([]byte{answer})
+	return proven, err
+}
+
+func userProof(tc *tls.Conn, password string) ([]byte, error) {
+	state := tc.ConnectionState()
+	session, err := state.ExportKeyingMaterial("EXPORTER-"+UserProtocol, nil, sha256.Size)
+	if err != nil {
+		return nil, err
+	}
+	sum := hmac.New(sha256.New, []byte(password))
+	sum.Write(session)
+	return sum.Sum(nil), nil
+}
