@@ -38,9 +38,9 @@ func TestConsumerGroupReadsAnAddedBrokerGroupFromItsBeginning(t *testing.T) {
 	}
 	withAddedGroup(t, func(t *testing.T, _ *testBroker, b popBroker) {
 		extend(b)
-		owed := b.backlogs()
+		owed := b.owed.Waiting()
 		check.Equal(t, "queues that are owed", len(owed), 1)
-		check.Equal(t, "owed from", owed[0].From, 0)
+		check.Equal(t, "owed from", owed[0].Ranges[0].From, 0)
 		check.Equal(t, "popped", b.popFromEnd("G"), 3)
 		check.Equal(t, "popped by a new consumer group", b.popFromEnd("new"), 0)
 	})

@@ -41,7 +41,9 @@ func errLiteGroup(group, parent string) error {
 func errLightQueue(group, queue string, f resetFlags) error {
 	parent, name, isLite := rocketmq.SplitLiteQueue(queue)
 	if !isLite {
-		return errors.New("reset a light message queue with castor admin resetOffsetByTime")
+		return fmt.Errorf("this command does not reset light message queues. `%v` skips all messages of this one, "+
+			"if PARENT is a topic on its broker groups", cmdline.Build(
+			"castor admin resetOffsetByTime -g %s -c PARENT -t %s -s now", group, queue))
 	}
 	if err := errLiteReset(f); err != nil {
 		return err

@@ -12,14 +12,6 @@ import (
 // The unread messages of a lite topic are copied under the name of its own queue, and with its offsets. Unlike
 // those of other topics, the copies are dropped when the lite topic or its parent is deleted.
 
-// parentOf returns the parent of a lite topic's queue, and any other name as it is.
-func parentOf(topic string) string {
-	if parent, _, isLite := rocketmq.SplitLiteQueue(topic); isLite {
-		return parent
-	}
-	return topic
-}
-
 // FirstCopy returns the first offset of a lite topic's queue, from a given one on, that has a copy at or after
 // logStart, or math.MaxInt64. It takes no lock but that of the table.
 func (t *Table) FirstCopy(queue string, offset, logStart int64) int64 {
@@ -41,8 +33,8 @@ func (t *Table) FirstCopy(queue string, offset, logStart int64) int64 {
 func (t *Table) dropLite(deleted string) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.toggled != nil && parentOf(deleted) != deleted {
-		t.toggled[strings.Clone(parentOf(deleted))] = true
+	if parent, _, isLite := rocketmq.SplitLiteQueue(deleted); isLite && t.toggled != nil {
+		t.toggled[strings.Clone(parent)] = true
 	}
 	before := len(t.runs)
 	maps.DeleteFunc(t.runs, func(k queueKey, _ []run) bool {

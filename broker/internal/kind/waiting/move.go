@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
@@ -28,7 +29,7 @@ type mover struct {
 	term  *journal.Term
 	below int64
 	// topics has the kept topics. If one is deleted or restored, its copies would get the wrong key.
-	topics []string
+	topics map[string]bool
 	// leasedBytes is the size of the copies of leased messages that lie at or after below.
 	leasedBytes int64
 	// uncopied counts the messages that can be read, but are left to be deleted with their segment.
@@ -49,7 +50,7 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	deleted := s.Unread.Deleted() // It is read first, so that a topic which is restored meanwhile is in either list.
 	list := s.waiting()
 	for _, d := range s.Unread.Deleted() {
-		m.topics = append(m.topics, d.Topic)
+		m.topics[d.Topic] = true
 	}
 	var owed []Queue // The mark would drop their copies too.
 	if s.Table.hasUnread.Load() {
@@ -113,7 +114,7 @@ func (s *Service) beginMove(ctx context.Context, t *journal.Term, below int64) *
 	// again.
 	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
 	s.Table.setToggled(map[string]bool{})
-	return &mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
+	return &mover{Service: s, term: t, below: min(below, s.Store.Dispatched()), topics: map[string]bool{}}
 }
 
 func (m *mover) end() {
@@ -125,10 +126,9 @@ func (m *mover) end() {
 func (m *mover) watch(list []Queue) {
 	for _, w := range list {
 		if w.Unread {
-			m.topics = append(m.topics, parentOf(w.Topic))
+			m.topics[rocketmq.GoverningTopic(w.Topic)] = true
 		}
 	}
-	m.topics = slices.Compact(m.topics)
 }
 
 // moveCopies copies the messages of w again whose newest copy lies below m.below.
@@ -244,7 +244,7 @@ func (m *mover) flush() (err error) {
 		err = m.term.AppendCopies(m.batch)
 	default:
 		err = m.Exclusively(func() error {
-			if slices.ContainsFunc(m.topics, m.Table.wasToggled) {
+			if m.Table.wasToggled(m.topics) {
 				return errors.New("a kept topic was deleted or restored meanwhile")
 			}
 			return m.term.AppendCopies(m.batch)

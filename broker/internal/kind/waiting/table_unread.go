@@ -6,6 +6,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/copies"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
@@ -147,10 +148,16 @@ func (t *Table) setToggled(toggled map[string]bool) {
 	t.isMoving.Store(toggled != nil)
 }
 
-func (t *Table) wasToggled(topic string) bool {
+// wasToggled reports whether one of some topics was deleted or restored. There can be as many as LMQs.
+func (t *Table) wasToggled(topics map[string]bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.toggled[topic]
+	for topic := range t.toggled {
+		if topics[topic] {
+			return true
+		}
+	}
+	return false
 }
 
 // unreadTopics returns the topics that have copies of unread messages.
@@ -160,7 +167,7 @@ func (t *Table) unreadTopics() map[string]bool {
 	topics := map[string]bool{}
 	for k := range t.runs {
 		if k.isUnread() {
-			topics[parentOf(k.topic)] = true
+			topics[rocketmq.GoverningTopic(k.topic)] = true
 		}
 	}
 	return topics

@@ -3,25 +3,24 @@ package lite
 import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/queue"
 )
 
-// EachBacklog calls f for up to limit lite topics in which a consumer group has lag, with the first offset that
-// it is owed. It may read the disk. There are none below format level 8, whose replicas read no such copies.
-func (s *Service) EachBacklog(group string, limit int, f func(q *queue.Queue, from int64)) {
+// EachBacklog calls f for the lite topics in which a consumer group has lag, with their parent and the first offset
+// that it is owed. It may read the disk.
+func (s *Service) EachBacklog(group string, f func(parent string, q *queue.Queue, from int64)) {
 	lite := meta.LiteGroupOf(s.Meta.Group(group))
-	if lite.Parent == "" || s.Store.Level() < format.Level8 {
+	if lite.Parent == "" {
 		return
 	}
-	var behind []lmq.Progress
-	s.eachBehind(consumerOf(group, lite, ""), func(p lmq.Progress) {
-		if len(behind) < limit {
-			behind = append(behind, p)
-		}
-	})
-	for _, p := range behind {
-		f(s.Table.Queue(rocketmq.LiteQueue(lite.Parent, p.Name)), p.Next())
+	type lag struct {
+		name string
+		from int64
+	}
+	var behind []lag
+	s.eachBehind(consumerOf(group, lite, ""), func(p lmq.Progress) { behind = append(behind, lag{p.Name, p.Next()}) })
+	for _, l := range behind {
+		f(lite.Parent, s.Table.Queue(rocketmq.LiteQueue(lite.Parent, l.name)), l.from)
 	}
 }

@@ -16,7 +16,9 @@ const ageCandidates = 8
 // so one position replaces them. Its differences are the sums over the group's lite topics.
 func (s *Service) Progress(group, topic string, rows []kind.Position) []kind.Position {
 	if parent, name, ok := rocketmq.SplitLiteQueue(topic); ok && len(rows) > 0 {
-		rows[0].Min = max(rows[0].Min, s.progressIn(lmq.GroupKey{Parent: parent}, name).Min)
+		p := s.Table.Progress(lmq.GroupKey{Parent: parent}, name)
+		p.Min = rows[0].Min // The table knows the copies only for a lite group.
+		rows[0].Min = s.visible(parent, s.horizonOf(parent), p).Min
 		return rows
 	}
 	lite := meta.LiteGroupOf(s.Meta.Group(group))

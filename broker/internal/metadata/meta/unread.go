@@ -41,8 +41,11 @@ func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 // StaysWhileOwed reports whether a lack of space spares the messages of a topic that a consumer group is owed,
 // and whether those must then stay in place because its consumers read no copies.
 func (c *Catalog) StaysWhileOwed(topic string) (stays, inPlace bool) {
+	if rocketmq.IsLMQ(topic) {
+		return c.IsImplied(topic), false
+	}
 	t := c.Topic(topic)
-	if t == nil || rocketmq.IsLMQ(topic) || c.IsSystemTopic(topic) {
+	if t == nil || c.IsSystemTopic(topic) {
 		return false, false
 	}
 	return !rocketmq.IsCompacted(t.Attributes), rocketmq.IsBatchCQ(t.Attributes) || c.QueueMapping(topic) != nil

@@ -17,7 +17,9 @@ const maxBuffered = 2000
 func (g *Group) Holds(keepMs int64) bool { return g.raises(&missing) && g.NowMs-g.UntilMs <= keepMs }
 
 // EachOwed calls f for each queue in which the deletion of a message would raise an alert, with the offset of
-// the oldest such message. A group that has had no consumer for keepMs is owed nothing. It does not need AgeMs.
+// the oldest such message. A group that has had no consumer for keepMs is owed nothing. An implied group has
+// no sessions to tell that by, so it is owed nothing of a queue once its next message there has expired. EachOwed
+// does not need AgeMs.
 func EachOwed(g *Group, keepMs int64, f func(p *kind.Position, from int64)) {
 	if !g.Holds(keepMs) {
 		return
@@ -33,7 +35,9 @@ func EachOwed(g *Group, keepMs int64, f func(p *kind.Position, from int64)) {
 			if p.Leased > 0 {
 				from = min(from, p.OldestLease)
 			}
-			isWanted := !p.Unsubscribed || g.wantsAll(t)
+			hasLeft := p.Unsubscribed && !g.wantsAll(t)
+			isForgotten := g.IsImplied && from < p.Min
+			isWanted := !hasLeft && !isForgotten
 			if from = max(from, p.Min); p.Queue != nil && !p.InTransit && isWanted && from < p.End {
 				f(p, from)
 			}

@@ -38,6 +38,8 @@ type Group struct {
 	Attributes map[string]string
 	// Automatic means that no operator has created, changed or named the group.
 	Automatic bool
+	// IsImplied means that the group exists by its name alone, as those of LMQs do. Only EachOwed needs it.
+	IsImplied bool
 	Topics    []Topic
 	NowMs     int64
 	// Letters is the result of deadletter.Service.Expiring.

@@ -11,11 +11,15 @@
 //  3. When the backlogs take two thirds of the capacity, it refuses sends to the topics with the large ones.
 //  4. From three quarters on it makes no copies, so the disk fills and the store refuses all sends.
 //
+// Only a bounded number of LMQs and lite topics get copies. The others hold the log from their oldest owed message
+// on, and that part of the log counts as one backlog.
+//
 // Invariant: each unexpired message that was owed when an offset was granted has a confirmed record at or
 // after that offset, which the master has synced.
 //
 // Age is none of this package's business: a grant keeps no segment that has expired.
 //
+//	list.go     the backlogs
 //	plan.go     the decisions (pure)
 //	service.go  the master's loop, and the admission of sends
 package owed

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -25,19 +25,6 @@ import (
 
 // The backlogs are looked at after the first interval, and after the second while a replica waits for them.
 const interval, waitingInterval = 10 * time.Second, time.Second
-
-// Backlog says from which offset a queue is owed to a consumer group.
-type Backlog struct {
-	Queue *queue.Queue
-	From  int64
-	Group string
-	// InPlace means that consumers of this kind of topic cannot read copies.
-	InPlace bool
-}
-
-func (b Backlog) waiting() waiting.Queue {
-	return waiting.Queue{Queue: b.Queue, Ranges: []waiting.Range{{From: b.From, To: b.Queue.Max()}}, Unread: true}
-}
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
@@ -56,8 +43,8 @@ type Deps struct {
 	Log       *zap.Logger
 	// Applies reports whether the broker's settings spare what is owed.
 	Applies func() bool
-	// Backlogs lists what the consumer groups are owed. A queue can occur once for each.
-	Backlogs func() []Backlog
+	// EachBacklog calls a function for what the consumer groups are owed. A queue can occur once for each.
+	EachBacklog func(func(Backlog))
 	// ExpiredMs returns the store time before which a message has expired.
 	ExpiredMs func() int64
 	// OtherPins returns the size of the pinned messages.
@@ -67,12 +54,15 @@ type Deps struct {
 // Service implements journal.MasterService. It is safe for concurrent use.
 type Service struct {
 	Deps
-	report atomic.Pointer[Report]
+	// MaxLight is the number of LMQs and lite topics that can get copies. It bounds the memory of those.
+	MaxLight atomic.Int32
+	report   atomic.Pointer[Report]
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	s := &Service{Deps: d}
+	s.MaxLight.Store(100_000)
 	s.report.Store(new(Report))
 	return s
 }
@@ -82,15 +72,39 @@ func (s *Service) Report() Report { return *s.report.Load() }
 
 // Admit implements kind.Service.Admit.
 func (s *Service) Admit(m *kind.Send) error {
-	topic := m.Topic.TopicName
-	group, isRefused := s.report.Load().refused[topic]
-	if !isRefused {
+	refused := s.report.Load().refused
+	if len(refused) == 0 {
 		return nil
+	}
+	topic := m.Topic.TopicName
+	name := firstRefused(refused, m)
+	if name == "" {
+		return nil
+	}
+	group := refused[name]
+	remedy := cmdline.Build("castor consumer reset %s -topic %s -to latest", group, name)
+	if name != topic {
+		remedy = cmdline.Build("castor admin resetOffsetByTime -g %s -c %s -t %s -s now", group, topic, name)
 	}
 	s.Refusals.Add(limits.Kept, limits.Owner{})
 	return code.New(code.ServiceNotAvailable, "%sthe messages of %s that %s has not consumed fill the disk; "+
-		"start that consumer group, or give them up with %v", rocketmq.QuotaMarker, topic, group,
-		cmdline.Build("castor consumer reset %s -topic %s -to latest", group, topic))
+		"start that consumer group, or give them up with %v", rocketmq.QuotaMarker, name, group, remedy)
+}
+
+// firstRefused returns the topic of a message or one of its LMQs if that takes no sends, and otherwise "". Package
+// lmq has already named the queue of a lite topic among the LMQs.
+func firstRefused(refused map[string]string, m *kind.Send) (name string) {
+	topic := m.Topic.TopicName
+	if _, isRefused := refused[topic]; isRefused {
+		return topic
+	}
+	rocketmq.EachListed(m.Lookup(message.PropMultiDispatch), func(item []byte) {
+		_, isRefused := refused[string(item)]
+		if isRefused && name == "" && rocketmq.IsLMQ(string(item)) && rocketmq.FeedsLMQs(topic) {
+			name = string(item)
+		}
+	})
+	return name
 }
 
 // RunMaster implements journal.MasterService.
@@ -107,41 +121,6 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 func (s *Service) rest() {
 	s.report.Store(new(Report))
 	s.Pins.Spare.Store(0)
-}
-
-// Waiting lists the messages that are owed and can have copies. It may block.
-func (s *Service) Waiting() (list []waiting.Queue) {
-	if !s.Applies() {
-		return nil
-	}
-	return copyable(s.list())
-}
-
-func copyable(backlogs []Backlog) (list []waiting.Queue) {
-	for _, b := range backlogs {
-		if !b.InPlace {
-			list = append(list, b.waiting())
-		}
-	}
-	return list
-}
-
-// list returns the longest backlog of each queue, without the copies of expired messages.
-func (s *Service) list() []Backlog {
-	list := s.Backlogs()
-	slices.SortStableFunc(list, func(a, b Backlog) int {
-		return cmp.Or(cmp.Compare(a.Queue.Topic, b.Queue.Topic), cmp.Compare(a.Queue.ID, b.Queue.ID),
-			cmp.Compare(a.From, b.From))
-	})
-	list = slices.CompactFunc(list, func(a, b Backlog) bool { return a.Queue == b.Queue })
-	expiredMs := s.ExpiredMs()
-	for i, b := range list {
-		if from, to := s.Copies.Span(b.Queue.Topic, b.Queue.ID, b.From); from < to {
-			unexpired, _ := s.Store.OffsetByTime(b.Queue, expiredMs, store.Lower) // After a failure all count.
-			list[i].From = max(b.From, unexpired)
-		}
-	}
-	return slices.DeleteFunc(list, func(b Backlog) bool { return b.From >= b.Queue.Max() })
 }
 
 // master is one term of a Service.
@@ -161,7 +140,8 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 		return interval, nil
 	}
 	limit := min(wanted(rooms), m.Store.Dispatched()) // The list covers all messages below this.
-	list := m.list()
+	list, rest := m.list()
+	limit = min(limit, rest.oldest)
 	spare, err := m.grant(list, limit)
 	if err != nil {
 		return waitingInterval, err
@@ -169,6 +149,9 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 	sizes, err := m.measure(ctx, list)
 	if err != nil {
 		return waitingInterval, err
+	}
+	if rest.group != "" { // No copy frees any of the log from there on.
+		sizes = append(sizes, size{rest.topic, rest.group, m.CommitLog.End() - rest.oldest})
 	}
 	pinned := m.OtherPins()
 	m.report.Store(new(judge(sizes, pinned, capacity, m.Pins.IsShort())))
@@ -218,11 +201,7 @@ func (m *master) measure(ctx context.Context, list []Backlog) (sizes []size, _ e
 		if err != nil {
 			return nil, fmt.Errorf("measure the backlog of %s: %w", b.Queue.Topic, err)
 		}
-		topic := b.Queue.Topic
-		if parent, _, isLite := rocketmq.SplitLiteQueue(topic); isLite {
-			topic = parent
-		}
-		sizes = append(sizes, size{topic, b.Group, bytes})
+		sizes = append(sizes, size{b.Topic, b.Group, bytes})
 	}
 	m.meters = meters
 	return sizes, nil
