@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -68,13 +69,15 @@ func TestTheMarkOfADeletionLastsUntilConsumersHaveFoundTheNewTopic(t *testing.T)
 			return code.Response(b.client.call(code.PullMessage, pullRequest(group, "T", 0, 2), nil).Code)
 		}
 		fill()
+		b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("old"))
+		b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("late"))
 		b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
 		time.Sleep(11 * time.Minute)
 		fill()
 		time.Sleep(time.Minute)
 		check.Equal(t, "a consumer of the deleted topic", answer("old"), code.PullOffsetMoved)
 		time.Sleep(10 * time.Minute)
-		check.Equal(t, "a later one that chooses its offset", answer("new"), code.Success)
+		check.Equal(t, "a later one that chooses its offset", answer("late"), code.Success)
 	})
 }
 
@@ -125,4 +128,30 @@ func TestAConsumerThatWasSentBackCommitsNoOldOffset(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheMarkOfADeletionSparesTheGroupsThatDidNotRunThen(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}, request: "pull"}
+		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("defined"))
+		time.Sleep(3 * time.Minute)
+		c.subscribe("*") // G runs, and the master has seen none of its pulls.
+		c.sendTags("x y z")
+		c.ok(code.DeleteSubscriptionGroup, &header.DeleteSubscriptionGroupRequest{GroupName: "G", CleanOffset: true}, nil)
+		c.recreateTopic()
+		c.sendTags("x y z")
+		c.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "c", ConsumerGroup: "G"}, nil)
+		time.Sleep(3 * time.Minute)
+		c.recreateTopic()
+		c.sendTags("a b c")
+		b.restart()
+		for group, want := range map[string]code.Response{
+			"G": code.PullOffsetMoved, "defined": code.Success, "new": code.Success,
+		} {
+			got, _ := b.client.pull(group, "Lanes", 0, 2)
+			check.Equal(t, "the answer to "+group, got, want)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -26,6 +27,7 @@ func (s *Service) MayBeOutdated(k Key) bool {
 // NoteReaders implements meta.Listener.Deleting. Its notes outlast the deletion.
 func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []state.Change, _ error) {
 	readers := map[Key]bool{}
+	stillMarked := map[string]bool{}
 	for _, d := range list {
 		for _, topic := range d.Topics {
 			if s.Meta.IsStored(topic) {
@@ -37,15 +39,21 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 					readers[Key{Group: row.Group, Topic: topic, QueueID: row.QueueID}] = true
 				case formerRanges.IsPutBy(row): // The group has not pulled since an earlier deletion.
 					notes = append(notes, row)
+					stillMarked[topic] = stillMarked[topic] || note.GroupOf(row) == note.AnyGroup
 				case sentBackNotes.IsPutBy(row):
 					notes = append(notes, row)
 				}
 			}
 		}
 	}
+	running, areKnown := s.runningGroups()
 	for _, d := range list { // The new rows must follow the earlier ones.
 		for _, topic := range d.Topics {
-			notes = append(notes, s.markDeletion(topic)...)
+			marks := s.markDeletion(topic)
+			notes = append(notes, marks...)
+			if isMarked := len(marks) > 0 || stillMarked[topic]; isMarked && areKnown {
+				notes = append(notes, s.nameSuspects(topic, running, stillMarked[topic])...)
+			}
 		}
 	}
 	for k := range readers {

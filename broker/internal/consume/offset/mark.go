@@ -18,7 +18,7 @@ import (
 // none yet. So both mark the queues, and a group without an offset in a queue inherits its doubt from the mark. One
 // note marks all queues with the log offset of a loss. A deletion gives each queue the doubt of anyGroup. A mark ends
 // when those members have had the time to return. It would later send back new groups that choose their own
-// offsets.
+// offsets. That of a deletion spares the groups that did not run then (suspects.go).
 
 // markLifetime is far longer than any client takes to connect again.
 const markLifetime = 10 * time.Minute
@@ -58,9 +58,14 @@ func (s *Service) markLoss(records *journal.Records) {
 		zap.Int64("offset", s.CommitLog.Appended()))
 }
 
+// hasDeletionMark reports whether a queue has the mark of a deletion, and that concerns a group.
+func (s *Service) hasDeletionMark(k Key) bool {
+	return formerRanges.Has(s.Tables, markOf(k)) && s.isSuspect(k)
+}
+
 // inheritsDoubt reports whether a mark applies to a group that has no doubt of its own. It does not allocate.
 func (s *Service) inheritsDoubt(k Key) bool {
-	if !lossMark.Has(s.Tables, Key{}) && !formerRanges.Has(s.Tables, markOf(k)) {
+	if !lossMark.Has(s.Tables, Key{}) && !s.hasDeletionMark(k) {
 		return false
 	}
 	if rocketmq.IsSystemGroup(k.Group) || !s.Meta.IsStored(k.Topic) || s.hasKeeper(k) {
@@ -76,7 +81,7 @@ func (s *Service) inheritedDoubt(k Key) position.Doubt {
 	if !s.inheritsDoubt(k) {
 		return position.Doubt{}
 	}
-	if doubt, isMarked := formerRanges.Get(s.Tables, markOf(k)); isMarked { // A later loss has widened it.
+	if doubt, isMarked := formerRanges.Get(s.Tables, markOf(k)); isMarked && s.isSuspect(k) { // A loss widens it.
 		return position.Doubt(doubt)
 	}
 	q := s.Queues.Get(k.Topic, k.QueueID)

@@ -90,6 +90,8 @@ type Members interface {
 	Broadcasts(group string) bool
 	HasLeft(group, topic string) bool
 	LastSubscription(group, topic string) state.Subscription
+	Unsubscribed(group, topic string) bool
+	ConsumerGroups() []string
 	MayHaveMembers(group string) bool
 	RunsSinceMs(group string) int64
 	ClientIDs(group string) []string

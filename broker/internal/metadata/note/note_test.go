@@ -37,6 +37,7 @@ func TestSubjectsKeepTheirReleasedBytesAndLifetimes(t *testing.T) {
 		SentBack:    {"T", "G", "sent3", object, false, false},
 		Unclean:     {state.Topic, "(compaction)", "unclean", object, true, true},
 		Added:       {"T", "*", "added", object, false, true},
+		Suspects:    {"T", "*", "suspects", object, false, true},
 	}
 	var all []state.Change
 	for _, r := range released {

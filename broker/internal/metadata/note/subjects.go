@@ -24,6 +24,7 @@ const (
 	SentBack                   // The consumers that were sent back from outdated offsets.
 	Unclean                    // The report of an unclean start or election.
 	Added                      // The topic is new here, and its readers on other broker groups are not known yet.
+	Suspects                   // The groups that may have read a deleted topic of this name unnoticed.
 )
 
 // lifetime says which deletion removes a note. It decides under which names the note is stored.
@@ -56,4 +57,5 @@ var subjects = [...]struct {
 	SentBack:    {"sent", true, asJSON, withTopicOrGroup},
 	Unclean:     {"unclean", false, asJSON, withStore},
 	Added:       {"added", false, asJSON, withTopic},
+	Suspects:    {"suspects", false, asJSON, withTopic},
 }
