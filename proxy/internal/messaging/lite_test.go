@@ -244,8 +244,10 @@ func TestLiteMessagesAreDeliveredRenewedAndAcknowledged(t *testing.T) {
 		}
 		c.expect(mqv2.Code_OK, "AckMessage", `$T $G entries{lite_topic:"x" receipt_handle:"`+liteHandle("x", 3)+`"}`)
 		c.A.One(code.AckMessage, "topic=t", "liteTopic=x", "queueId=0", "offset=3")
-		c.Pass(35 * time.Second)
-		c.A.One(change, "topic=t", "liteTopic=y", "offset=7")
+		for _, untilRenewal := range []time.Duration{markDelay, 35 * time.Second} {
+			c.Pass(untilRenewal)
+			c.A.One(change, "topic=t", "liteTopic=y", "offset=7")
+		}
 
 		c.open(changeMethod, leased(liteHandle("y", 7))+" suspend:true").is(
 			`$OK receipt_handle:"0 6 7 999 0 a 0 7 5700 y"`)

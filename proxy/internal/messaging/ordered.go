@@ -2,6 +2,7 @@ package messaging
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,11 +14,16 @@ import (
 // meanwhile, that would be after the later messages of its key. So the brokers keep such leases for
 // any proxy that serves the client (subscription.go).
 //
-// They must not keep a message that was lost on its way. The proxy therefore marks a lease when it
-// knows that the message has arrived, by renewing it as suspended.
+// They must not keep a message that was lost on its way, because that would stop its queue for hours. So they
+// keep only leases with a mark, which is a renewal as suspended. The proxy marks a lease when it has written the
+// message, and removes the mark if the connection ends before it has shown that the message has arrived.
+//
+// No call of an SDK says which messages it holds. After the crash of a proxy between the write and the mark, a
+// broker therefore cannot tell a held message from a lost one, and lets it come again.
 
-// markDelay spares a quick client the marks of the messages that it finishes in this time.
-const markDelay = 500 * time.Millisecond
+// markDelay lets the end of the response leave first, without which an SDK drops its messages. It also spares a
+// quick client the marks.
+const markDelay = 20 * time.Millisecond
 
 // assignment names one of a push consumer's loops, each of which has one receive at a time.
 type assignment struct {
@@ -47,14 +53,30 @@ func isMarkedBySuspension(handle string) bool {
 	return err == nil && h.Ordered() && h.LiteTopic == ""
 }
 
-// noteWritten remembers the ordered messages of a receive until the next one of its assignment.
+// noteWritten marks the ordered messages of a receive soon, and remembers them until the next one of its assignment.
 func (s *session) noteWritten(p *popRequest, list []convert.Delivery) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var written []*renewal
 	for i := range list {
 		if r := s.renewals[p.leaseOf(&list[i])]; r != nil && r.ordered {
+			r.isWritten = true
+			written = append(written, r)
 			s.written[r.assignment] = append(s.written[r.assignment], r)
 		}
+	}
+	if len(written) > 0 {
+		time.AfterFunc(markDelay, func() { s.mark(written) })
+	}
+}
+
+// mark begins to mark those of some leases that the client has not finished. The sweep repeats a failed mark.
+func (s *session) mark(list []*renewal) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list = slices.DeleteFunc(list, func(r *renewal) bool { return s.renewals[r.lease] != r || r.marked })
+	if len(list) > 0 && s.ctx.Err() == nil {
+		s.service.Cluster.Go("mark leases", func(context.Context) { s.renewAll(list...) })
 	}
 }
 
@@ -65,12 +87,8 @@ func (s *session) noteArrival(c *call, p *popRequest) {
 	defer s.mu.Unlock()
 	for _, r := range s.written[p.assignment] {
 		repeats := r.attempt != "" && r.attempt == p.fields.AttemptID
-		if repeats || r.conn != c.conn {
-			continue
-		}
-		r.followed = true
-		if !s.pace.quick {
-			s.service.Cluster.Go("mark lease", func(context.Context) { s.renewAll(r) })
+		if !repeats && r.conn == c.conn {
+			r.followed = true
 		}
 	}
 	delete(s.written, p.assignment)
@@ -85,7 +103,16 @@ func (r *renewal) hasArrivedLocked() bool {
 	return r.followed || r.conn.WorkedAfter(r.delivered)
 }
 
-func (r *renewal) needsMarkLocked() bool { return !r.marked && r.hasArrivedLocked() }
+// mayBeLostLocked reports whether the connection of a message has ended without a sign that the client has it.
+func (r *renewal) mayBeLostLocked() bool {
+	return !r.isLast && !r.hasArrivedLocked() && r.conn.MayHaveLost(r.delivered)
+}
+
+// isMarkWrongLocked reports whether a mark must be made or removed.
+func (r *renewal) isMarkWrongLocked() bool {
+	isRight := r.marked && !r.mayBeLostLocked()
+	return r.isWritten && !isRight
+}
 
 // finishLocked makes room for further messages when the renewal of an ordered one has ended.
 func (s *session) finishLocked(r *renewal) {
@@ -127,7 +154,7 @@ func (s *session) awaitRoom(ctx context.Context, p *popRequest) bool {
 	}
 }
 
-// markAll makes the marks that a stopping proxy has put off.
+// markAll makes and removes the marks that a stopping proxy has put off.
 func (s *Service) markAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
@@ -138,7 +165,7 @@ func (s *Service) markAll() {
 	for _, client := range s.sessions {
 		client.mu.Lock()
 		for _, r := range client.renewals {
-			if r.needsMarkLocked() {
+			if r.isMarkWrongLocked() {
 				marking.Go(func() { client.renew(ctx, r) })
 			}
 		}

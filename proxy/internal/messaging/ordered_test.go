@@ -41,43 +41,57 @@ func (c *client) ackHead(offset int64) {
 }
 
 func TestAnOrderedLeaseIsMarked(t *testing.T) {
-	runByKey(t, "once, at the next receive", func(c *client) {
+	runByKey(t, "once, without a further call of the client", func(c *client) {
 		c.head(1).delivers(1)
 		c.A.One(code.PopMessage, "attemptId="+receipt.AttemptOf("me", "try1"))
-		c.head(2).delivers(2)
+		c.Pass(25 * ms)
 		c.A.One(change, "offset=1", "suspend=true")
 		c.Pass(5 * time.Second)
 		c.A.Count(change, 0)
 	})
-	runByKey(t, "at a later sign of life", func(c *client) {
+	runByKey(t, "not if the client finishes it at once", func(c *client) {
 		c.head(1).delivers(1)
-		c.Pass(time.Second)
-		c.join(consumer)
-		c.Pass(sweepInterval)
-		c.A.One(change, "offset=1", "suspend=true")
-	})
-	runByKey(t, "not by a repetition or on another connection", func(c *client) {
-		c.head(1).delivers(1)
-		c.head(1).delivers(1)
-		c.dial()
-		c.head(2).delivers(2)
+		c.ackHead(1)
 		c.Pass(time.Second)
 		c.A.Count(change, 0)
 	})
-	for name, later := range map[string]func(*client){
-		"later for a quick client": func(c *client) { c.Pass(markDelay + sweepInterval) },
-		"when the proxy stops":     func(c *client) { c.stop() },
-	} {
-		runByKey(t, name, func(c *client) {
+	runByKey(t, "again after a repetition", func(c *client) {
+		for range 2 {
 			c.head(1).delivers(1)
-			c.ackHead(1)
-			c.head(2).delivers(2)
-			c.head(3).delivers(3)
-			c.A.Count(change, 0)
-			later(c)
-			c.A.One(change, "offset=2", "suspend=true")
-		})
-	}
+			c.Pass(markDelay)
+			c.A.One(change, "offset=1", "suspend=true")
+		}
+	})
+	runByKey(t, "until its connection ends without a sign of its arrival", func(c *client) {
+		c.head(1).delivers(1)
+		c.head(2).delivers(2)
+		c.Pass(markDelay)
+		c.A.Count(change, 2)
+		check.NoError(c, c.conn.Close())
+		c.Pass(sweepInterval)
+		unmarked := c.A.One(change, "offset=2")
+		check.Equal(c, "suspended", unmarked.Fields["suspend"] == "true", false)
+		check.Equal(c, "it ends as it would have", unmarked.Fields["invisibleTime"] < "60000", true)
+		c.Pass(time.Second)
+		c.A.Count(change, 0)
+	})
+	runByKey(t, "again after a failure", func(c *client) {
+		c.A.On(change, fake.Refuse(code.SystemError))
+		c.head(1).delivers(1)
+		c.Pass(markDelay)
+		c.A.One(change, "offset=1")
+		c.A.On(change, changed)
+		c.Pass(time.Second)
+		c.A.One(change, "offset=1", "suspend=true")
+	})
+	runByKey(t, "only for what has arrived when the proxy stops", func(c *client) {
+		c.head(1).delivers(1)
+		c.head(2).delivers(2)
+		c.Pass(markDelay)
+		c.A.Count(change, 2)
+		c.stop()
+		check.Equal(c, "suspended", c.A.One(change, "offset=2").Fields["suspend"] == "true", false)
+	})
 	runByKey(t, "not by the client", func(c *client) {
 		c.join(`settings{client_type:PUSH_CONSUMER subscription{$G}}`)
 		c.expect(mqv2.Code_OK, changeMethod, "$G $T suspend:true invisible_duration{seconds:20} "+headHandle(1))
@@ -140,9 +154,7 @@ func TestAFailedAckEndsTheMark(t *testing.T) {
 func TestTheLeasesOfLiteTopicsAndBroadcastsAreKept(t *testing.T) {
 	const pushReceive = `$G $Q auto_renew:true attempt_id:"try"`
 	expectKept := func(c *client) {
-		c.Pass(time.Second)
-		c.expect(mqv2.Code_OK, "Heartbeat", "$G client_type:PUSH_CONSUMER")
-		c.Pass(sweepInterval)
+		c.Pass(markDelay)
 		c.A.One(change, "suspend=true", "castorRenewal=true")
 		c.A.One(code.KeepConsumer, "castorMember=me", "topic=t")
 	}

@@ -30,7 +30,6 @@ type pace struct {
 	finishes                  []time.Time   // The recent ones, in ascending order.
 	progressAt                time.Time     // The last finish, or the delivery to an idle client.
 	work                      time.Duration // The mean time for a message that has not waited.
-	quick                     bool          // The last message has taken less than markDelay.
 }
 
 // ticket describes one delivery to a pace.
@@ -55,7 +54,6 @@ func (p *pace) finish(t ticket, now time.Time) {
 	if !t.waits {
 		p.work += (took - p.work) / 4
 	}
-	p.quick = took < markDelay
 	p.newestFinished = max(p.newestFinished, t.number)
 	p.progressAt = now
 	p.finishes = append(p.finishes, now)

@@ -34,7 +34,8 @@ type renewal struct {
 	conn      *listener.Conn // That of the latest delivery.
 	delivered time.Time
 	followed  bool // The next receive of the assignment has shown that the message has arrived.
-	marked    bool // The broker knows that the message has arrived.
+	isWritten bool // The message is ordered and was written. It is unset once a lost one has no mark.
+	marked    bool // The broker keeps the lease without this proxy.
 
 	mu      sync.Mutex // Held during a request, so that it cannot overtake the client's own change.
 	stopped bool
@@ -56,6 +57,7 @@ func (s *session) startRenewal(c *call, p *popRequest, list []convert.Delivery) 
 		if r := s.renewals[l]; r != nil { // An ordered pop was repeated.
 			r.conn = c.conn
 			r.delivered = now
+			r.marked = false
 			continue
 		}
 		if !s.service.Leases.Take(s.owner, 1) {
@@ -116,7 +118,7 @@ func (s *session) renewDueLocked(now time.Time) {
 	}
 	var due []*renewal
 	for _, r := range s.renewals {
-		markIsDue := r.needsMarkLocked() && now.Sub(r.delivered) >= markDelay
+		markIsDue := r.isMarkWrongLocked() && now.Sub(r.delivered) >= markDelay
 		if markIsDue || !r.due.After(now) {
 			due = append(due, r)
 		}
@@ -151,10 +153,15 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	cfg := s.service.Config
 	start := time.Now()
 	s.mu.Lock()
-	arrived := r.hasArrivedLocked()
-	lost := !arrived && !r.isLast && r.conn.MayHaveLost(r.delivered)
+	isLost := r.mayBeLostLocked()
+	marks := r.isWritten && !isLost
+	isLeft := isLost && !r.isWritten // Otherwise it may have a mark, even if the answer to that was lost.
+	invisibleMs := int64(cfg.DefaultInvisibleMs)
+	if isLost { // It returns when it would have without a mark.
+		invisibleMs = max(r.due.Add(s.service.renewInterval()).Sub(start).Milliseconds(), 0)
+	}
 	s.mu.Unlock()
-	if lost || start.Sub(r.since).Milliseconds() > cfg.RenewMaxMs {
+	if isLeft || start.Sub(r.since).Milliseconds() > cfg.RenewMaxMs {
 		s.stopRenewal(r.lease)
 		return
 	}
@@ -162,8 +169,7 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	err := ctx.Err()
 	if err == nil && !r.stopped {
 		c := &call{ctx: ctx, caller: r.caller}
-		_, err = s.service.changeLease(c, r.lease, int64(cfg.DefaultInvisibleMs), arrived,
-			adminext.RenewalField, "true")
+		_, err = s.service.changeLease(c, r.lease, invisibleMs, marks, adminext.RenewalField, "true")
 	}
 	r.mu.Unlock()
 	switch statusOf(err).Code {
@@ -174,8 +180,12 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.marked = arrived
-		r.due = start.Add(s.service.renewInterval())
+		r.marked = marks
+		if isLost { // The client may have repeated its receive meanwhile.
+			r.isWritten = !r.mayBeLostLocked()
+		} else {
+			r.due = start.Add(s.service.renewInterval())
+		}
 	case mqv2.Code_INVALID_RECEIPT_HANDLE, mqv2.Code_FORBIDDEN, mqv2.Code_UNAUTHORIZED:
 		s.stopRenewal(r.lease)
 	}
