@@ -1,6 +1,10 @@
 package lmq
 
-import "slices"
+import (
+	"slices"
+
+	poplease "github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+)
 
 // A redelivery repeats all messages behind the first open one of a lease, also those that were acknowledged.
 // It counts for those too, because applications look for duplicates by the count. The table therefore remembers
@@ -44,20 +48,17 @@ func (c *Claim) find(offset int64) *held {
 	return nil
 }
 
-// IsSpent reports whether the Take must pass over an acknowledged message, and not repeat it. The cases are:
-//
-//   - The first one of a lease, if it has just failed at its last attempt.
-//   - One whose first ack came after its last attempt, as that of a proxy for a dead letter does.
-//   - Every one in a group without retries, because a proxy would make a dead letter of any repetition.
+// IsSpent reports whether the Take must pass over an acknowledged message, and not repeat it.
 func (c *Claim) IsSpent(offset, maxAttempts int64, repeatsAttempt bool) bool {
 	h := c.find(offset)
 	if h == nil || !h.wasAcked() {
 		return false
 	}
 	hasFailed := h.flags&(delivered|suspended|acked) == delivered && !repeatsAttempt
-	isExhausted := h == &c.held[0] && hasFailed && h.redeliveries+1 >= maxAttempts
-	isGivenUp := h.flags&ackedBefore == 0 && h.redeliveries >= maxAttempts
-	return isExhausted || isGivenUp || maxAttempts == 1
+	m := poplease.Acked{
+		Redeliveries: h.redeliveries, HasJustFailed: h == &c.held[0] && hasFailed, IsFirstAck: h.flags&ackedBefore == 0,
+	}
+	return m.IsSpent(maxAttempts)
 }
 
 // IsFirstFailure reports whether the Take of a claim, which has given a message a count, is the first to charge it.

@@ -65,19 +65,16 @@ func (p *Planner) Spare(k Key, now int64) (ops []Op) {
 	return ops
 }
 
-// Spent returns the acknowledged messages of an ordered batch that the caller must end and not repeat:
-//
-//   - The first one, if it has just failed at its last attempt.
-//   - One whose first ack came after its last attempt, as that of a proxy for a dead letter does.
-//   - Every one in a group without retries, because a proxy would make a dead letter of any repetition.
+// Spent returns the messages of an ordered batch that the caller must end and not repeat. See Acked.IsSpent.
 func (p *Planner) Spent(k Key, attempt string, maxAttempts int64) (spent []Lease) {
 	q := p.table.queues[k]
 	for i, h := range p.openMessages(k) {
 		hasFailed := h.current && !h.suspended && !h.processed() && !q.repeats(attempt)
-		isExhausted := i == 0 && hasFailed && h.redeliveries+1 >= maxAttempts
-		isGivenUp := h.processed() && !h.ackRemembered && h.redeliveries >= maxAttempts
-		hasNoAttempt := isExhausted || isGivenUp || maxAttempts == 1
-		if h.wasAcked() && hasNoAttempt {
+		m := Acked{
+			Redeliveries: h.redeliveries, HasJustFailed: i == 0 && hasFailed,
+			IsFirstAck: h.processed() && !h.ackRemembered,
+		}
+		if h.wasAcked() && m.IsSpent(maxAttempts) {
 			spent = append(spent, h.lease(q))
 		}
 	}
