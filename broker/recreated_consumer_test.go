@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -139,7 +140,8 @@ func TestTheMarkOfADeletionSparesTheGroupsThatDidNotRunThen(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		c.subscribe("*") // G runs, and the master has seen none of its pulls.
 		c.sendTags("x y z")
-		c.ok(code.DeleteSubscriptionGroup, &header.DeleteSubscriptionGroupRequest{GroupName: "G", CleanOffset: true}, nil)
+		deletion := &header.DeleteSubscriptionGroupRequest{GroupName: "G", CleanOffset: true}
+		c.ok(code.DeleteSubscriptionGroup, deletion, nil)
 		c.recreateTopic()
 		c.sendTags("x y z")
 		c.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "c", ConsumerGroup: "G"}, nil)
@@ -153,5 +155,23 @@ func TestTheMarkOfADeletionSparesTheGroupsThatDidNotRunThen(t *testing.T) {
 			got, _ := b.client.pull(group, "Lanes", 0, 2)
 			check.Equal(t, "the answer to "+group, got, want)
 		}
+	})
+}
+
+func TestGroupIsOwedATopicThatIsCreatedAfterItsLastMemberHasGone(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startSmallBroker(t, clock.Real{}, 20, map[string]string{"cleanFileForciblyEnable": "true"})
+		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b.testBroker}}
+		c.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("G"))
+		c.subscribe("*")
+		c.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "c", ConsumerGroup: "G"}, nil)
+		b.restart()
+		b.client.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		b.client.send("Lanes", 0, "a")
+		b.outliveLog()
+		time.Sleep(5 * time.Minute)
+		s := &service{name: "G"}
+		s.testBroker = b.testBroker
+		check.Equal(t, "missed", s.missedCount(), 1)
 	})
 }

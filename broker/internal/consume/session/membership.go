@@ -365,7 +365,7 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	delete(g.members, s)
 	if len(g.members) == 0 {
 		delete(r.consumers, group)
-		last := r.topicsOnly(g.Settings())
+		last := r.topicsOnly(g.name, g.Settings())
 		r.departed[g.name] = sighting{visit: g.visit, settings: last, atMs: r.deps.Clock.NowMs()}
 	} else if ended || g.Mixed() {
 		r.arrangeLocked(g)
@@ -375,8 +375,11 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 }
 
 // topicsOnly returns the settings of a group that has left, for which nobody is charged any more.
-func (r *Registry) topicsOnly(s *Settings) *Settings {
+func (r *Registry) topicsOnly(group string, s *Settings) *Settings {
 	topics := r.storedTopics(s.Subscriptions)
+	for _, topic := range r.awaitedTopics(group, s, nil) {
+		topics[topic] = MatchAll
+	}
 	if len(topics) == 0 && len(s.Subscriptions) > 0 {
 		topics[""] = MatchAll // Settings without any subscription would mean that the members assign queues.
 	}

@@ -33,6 +33,9 @@ type presence struct {
 	// Left holds the topics in which the group has offsets or a subscription, and that its members lack.
 	Left      []string `json:"left,omitempty"`
 	Broadcast bool     `json:"broadcast,omitempty"`
+	// Awaited holds the topics to which its members subscribe, and that did not exist. One stays until its
+	// subscription is recorded.
+	Awaited []string `json:"awaited,omitempty"`
 	// Only is the client id of the only member that the group has ever had, or "". The last Run lasted
 	// from SinceMs to UntilMs, which is 0 until it has ended.
 	Only    string `json:"only,omitempty"`
@@ -62,7 +65,7 @@ type decodedNotes struct {
 	byText map[string]presence
 }
 
-// decode returns the zero value for a malformed note. The caller must not modify the elements of Left.
+// decode returns the zero value for a malformed note. The caller must not modify the elements of its lists.
 func (d *decodedNotes) decode(text string) presence {
 	d.mu.Lock()
 	defer d.mu.Unlock()

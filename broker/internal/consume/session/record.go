@@ -1,7 +1,10 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -67,6 +70,40 @@ func (r *Registry) subscriptionChanges(g *Group, s *Settings, o limits.Owner) (c
 		changes = append(changes, state.SubscriptionPut(g.name, topic, next))
 	}
 	return changes
+}
+
+// awaitedTopics returns the new value of presence.Awaited.
+func (r *Registry) awaitedTopics(group string, s *Settings, before []string) (topics []string) {
+	if s.Model == body.Broadcasting || !r.takesNotes(group) {
+		return nil
+	}
+	for topic := range s.Subscriptions {
+		_, isRecorded := r.deps.Tables.Subscription(group, topic)
+		isMissing := r.deps.Meta.Topic(topic) == nil || slices.Contains(before, topic)
+		if isMissing && !isRecorded && !message.IsRetryTopic(topic) && meta.ValidateTopic(topic) == nil {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics[:min(len(topics), maxAwaitedTopics)]
+}
+
+// recordAwaited records the subscriptions of an offline group to the awaited topics that exist by now, and returns the
+// others. The group is owed such a topic from its beginning.
+func (r *Registry) recordAwaited(term *journal.Term, group string, awaited []string) []string {
+	return slices.DeleteFunc(slices.Clone(awaited), func(topic string) bool {
+		if _, isRecorded := r.deps.Tables.Subscription(group, topic); isRecorded {
+			return true
+		}
+		if !r.deps.Meta.IsStored(topic) || r.deps.Journal.Forked() {
+			return false
+		}
+		owner, _ := r.deps.Tables.Owner(state.OwnedGroup, group)
+		if r.deps.Meta.AdmitSubscription(owner, group, topic) != nil {
+			return false
+		}
+		return r.appendChanges(term, state.SubscriptionPut(group, topic, state.Subscription{})) == nil
+	})
 }
 
 // recordAssignments records the topics that a group reads, and to which it has never subscribed.

@@ -22,6 +22,8 @@ import (
 const (
 	// maxLeftTopics bounds a note. A group counts as a reader of any further topics.
 	maxLeftTopics = 64
+	// maxAwaitedTopics bounds the text that a note has only by a client's word.
+	maxAwaitedTopics = 8
 	// returnTime is how long after a broker's start a group may be offline without having lost its members.
 	returnTime = 2 * time.Minute
 )
@@ -136,8 +138,16 @@ func (r *Registry) notePresence() {
 		if s, wasSeen := seen[group]; wasSeen {
 			s.knowsAllMembers = r.deps.Clock.Now().Sub(r.lastTermSeen) > returnTime && !r.MayReconnect(group)
 			r.noteSighting(term, group, s, topics[group])
-		} else if p, _ := r.presence(group); settled && p.isRunning() {
+			continue
+		}
+		p, _ := r.presence(group)
+		hasEnded := settled && p.isRunning()
+		if hasEnded {
 			p.UntilMs = r.deps.Clock.NowMs()
+		}
+		awaited := r.recordAwaited(term, group, p.Awaited)
+		if hasEnded || len(awaited) < len(p.Awaited) {
+			p.Awaited = awaited
 			r.putPresence(term, group, p)
 		}
 	}
@@ -165,6 +175,7 @@ func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, wi
 		p.Clients = p.Clients.With(present)
 	}
 	p.Left = r.leftTopics(group, s.settings, withOffsets)
+	p.Awaited = r.awaitedTopics(group, s.settings, p.Awaited)
 	r.recordReplacement(term, group, s.replaced)
 	r.recordAssignments(term, group, s.settings, withOffsets)
 	r.putPresence(term, group, p)
@@ -180,7 +191,9 @@ func (p presence) isRunning() bool { return p.SinceMs != 0 && p.UntilMs == 0 }
 
 // after returns the note with the run of a sighting. isFirst means that the group had no note.
 func (p presence) after(s sighting, isFirst bool) presence {
-	next := presence{Left: p.Left, Broadcast: p.Broadcast, SinceMs: p.runSince(s.atMs), Clients: p.Clients}
+	next := presence{
+		Left: p.Left, Awaited: p.Awaited, Broadcast: p.Broadcast, SinceMs: p.runSince(s.atMs), Clients: p.Clients,
+	}
 	if next.SinceMs != p.SinceMs { // A new run has no earlier members.
 		next.Clients = position.NoMember
 	}
