@@ -125,16 +125,15 @@ func (s *Service) mayBeOld(k Key, offset int64) bool {
 	if r := s.readingOf(k); r.Explains(stored, offset) {
 		return false
 	}
-	if m := s.memoryOf(k); m.HasSentBack() || s.fencesSentBack(k) {
-		return true
-	}
-	// Without a reading, no commit could ever show that it follows a reset, and the fence would never end.
-	return resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic}) && !s.lacksRoomForReading(k)
+	m := s.memoryOf(k)
+	return m.HasSentBack() || s.isFenced(k)
 }
 
-// fencesSentBack reports whether a consumer that was sent back is stored, and a reading can show its new commits.
-func (s *Service) fencesSentBack(k Key) bool {
-	return sentBackNotes.Has(s.Tables, k) && !s.lacksRoomForReading(k)
+// isFenced reports whether a reset, or a consumer that was sent back, can make a queue ignore commits. Such a queue
+// has a reserve in the table of readings. If even that is used up, a fenced member's commits count only when it
+// pulls from the same offset, so the group repeats messages and skips none.
+func (s *Service) isFenced(k Key) bool {
+	return sentBackNotes.Has(s.Tables, k) || resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic})
 }
 
 // ignoresCommit gives a commit to the master's position of its queue, and reports whether it must not be stored.

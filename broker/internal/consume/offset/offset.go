@@ -168,11 +168,16 @@ type Service struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{
+	s := &Service{
 		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0),
 		unsaved: map[Key]struct{}{}, memories: map[Key]position.Memory{}, moving: map[string]int{},
-		readings: readingTable{memory: d.Refusals.Open(limits.ReadingKind)},
 	}
+	creator := func(group string) limits.Owner {
+		owner, _ := d.Tables.Owner(state.OwnedGroup, group)
+		return owner
+	}
+	s.readings = readingTable{memory: d.Refusals.Open(limits.ReadingKind), isFenced: s.isFenced, creator: creator}
+	return s
 }
 
 // ForgetGroup drops the pull offsets and unwritten commits of a deleted group.

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -174,13 +175,18 @@ func TestCommitBackBehindACommitThatTimedOut(t *testing.T) {
 	check.Equal(t, "end of the log after a repeated commit", s.CommitLog.Appended(), end)
 }
 
-func TestAResetFencesNobodyInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
+func TestAResetStandsAtTheLimitOfReadings(t *testing.T) {
 	s, confirm := newService(t)
+	s.readings.memory = roomFor(80)
+	pull := func(k Key) { s.RecordPull(k, Pulled{Next: 7, Owner: limits.Owner{User: "team"}}) }
+	for id := range int32(100) {
+		pull(Key{Group: "other", Topic: "other", QueueID: id})
+	}
 	check.NoError(t, s.Journal.Active().Propose(nil, resetNote{ID: "1"}.put(testKey.Group, testKey.Topic)))
 	confirm()
-	check.Equal(t, "with room", s.mayBeOld(testKey, 7), true)
-	s.readings.size = maxReadings
-	check.Equal(t, "without", s.mayBeOld(testKey, 7), false)
+	check.Equal(t, "a commit from before the reset is judged", s.mayBeOld(testKey, 7), true)
+	pull(testKey)
+	check.Equal(t, "one after the next pull is judged", s.mayBeOld(testKey, 7), false)
 }
 
 func TestOnlyAResetOfItsOwnGroupKeepsAFollowedOnePending(t *testing.T) {

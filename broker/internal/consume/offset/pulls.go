@@ -5,6 +5,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // This file keeps the readings of this replica up to date with its pulls.
@@ -45,6 +46,7 @@ type Pulled struct {
 	Moved bool
 	// Member is the session of the pull if it is a member that pulls only from this broker, or else nil.
 	Member brokerapi.Session
+	Owner  limits.Owner
 }
 
 // RecordPull notes a pull that is answered. Any number of LMQs and their groups exist, so those count
@@ -78,7 +80,9 @@ func (s *Service) addPull(k Key, p Pulled) (starts bool, jumpedFrom position.Opt
 	starts = r != nil && r.Next == position.None
 	if r == nil {
 		r = newReading(k)
-		s.readings.put(r)
+		s.readings.putFor(r, p.Owner)
+	} else if r.restored {
+		s.readings.assign(k.Group, p.Owner)
 	}
 	if r.resetNote != resetNote {
 		r.resetNote = resetNote
@@ -156,19 +160,12 @@ func (s *Service) readingOf(k Key) reading {
 	return reading{Reading: position.Unread}
 }
 
-// lacksRoomForReading reports whether the pulls of a queue cannot be remembered.
-func (s *Service) lacksRoomForReading(k Key) bool {
-	s.readingsMu.RLock()
-	defer s.readingsMu.RUnlock()
-	return s.readings.get(k) == nil && s.readings.isFull()
-}
-
 // expectStart makes the group's next pull of a queue call RecordStart.
-func (s *Service) expectStart(k Key) {
+func (s *Service) expectStart(k Key, owner limits.Owner) {
 	if s.Meta.IsImplied(k.Topic) || s.Meta.Group(k.Group) == nil {
 		return
 	}
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
-	s.readings.put(newReading(k))
+	s.readings.putFor(newReading(k), owner)
 }

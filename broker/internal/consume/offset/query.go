@@ -45,7 +45,7 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 		return err
 	}
 	if !found {
-		s.expectStart(q.GroupQueue)
+		s.expectStart(q.GroupQueue, call.Owner())
 		s.enterPresentQueue(q.GroupQueue)
 		return errNotFound
 	}

@@ -37,21 +37,26 @@ func TestFullTableOfReadingsOnlyReplaces(t *testing.T) {
 	var table readingTable
 	known, other := Key{Group: "g", Topic: "t"}, Key{Group: "h", Topic: "t"}
 	table.put(&reading{key: known})
-	table.size = maxReadings
+	table.charge("g", usage{size: maxReadings})
 	table.put(&reading{key: known, rejected: 7})
 	table.put(&reading{key: other})
 	check.Equal(t, "replaced reading", table.get(known).rejected, 7)
 	check.Equal(t, "groups", len(table.groups), 1)
 }
 
-func TestReadingsFollowTheMemory(t *testing.T) {
+// roomFor returns the memory for so many readings.
+func roomFor(readings int64) *limits.Account {
 	ledger := limits.NewLedger(limits.BrokerWeight, nil)
-	ledger.Resize(3 * limits.ReadingKind.Cost)
-	table := readingTable{memory: ledger.Open(limits.ReadingKind)}
-	for id := range int32(3) {
+	ledger.Resize(readings * limits.ReadingKind.Cost * 4 / 3)
+	return ledger.Open(limits.ReadingKind)
+}
+
+func TestReadingsFollowTheMemory(t *testing.T) {
+	table := readingTable{memory: roomFor(3)}
+	for id := range int32(4) {
 		table.put(&reading{key: Key{Group: "g", Topic: "t", QueueID: id}})
 	}
-	check.Equal(t, "size", table.size, 2)
+	check.Equal(t, "size", table.size, 3)
 }
 
 func TestReadingsAreChargedByTheirNames(t *testing.T) {
@@ -62,4 +67,23 @@ func TestReadingsAreChargedByTheirNames(t *testing.T) {
 	check.Equal(t, "units", table.units(), 6)
 	table.removeGroup(group)
 	check.Equal(t, "units after a removal", table.units(), 1)
+}
+
+func TestOneUserLeavesReadingsForOthers(t *testing.T) {
+	s, _ := newService(t)
+	s.readings.memory = roomFor(90)
+	pullAll := func(group, user string) int {
+		for id := range int32(200) {
+			s.RecordPull(Key{Group: group, Topic: "t", QueueID: id}, Pulled{Next: 1, Owner: limits.Owner{User: user}})
+		}
+		return len(s.readings.of(group, "t"))
+	}
+	for id := range int32(90) { // An earlier master has saved these.
+		s.restore(Key{Group: "a", Topic: "t", QueueID: id}, 0, 1)
+	}
+	check.Equal(t, "the readings of one user", pullAll("a", "ann"), 90)
+	check.Equal(t, "in its next group", pullAll("b", "ann"), 0)
+	check.Equal(t, "those of another", pullAll("c", "bob"), 18)
+	s.readings.removeTopic("t")
+	check.Equal(t, "owners", len(s.readings.held)+len(s.readings.accounts), 0)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // A consumer may pull from a follower for good. The master judges its lag and what it misses, so each
@@ -30,6 +31,8 @@ type Served struct {
 	ResetMs *int64 `json:",omitempty"`
 	// Lowest is the lowest offset that was asked for since that reset.
 	Lowest *int64 `json:",omitempty"`
+	// Owner is the limits.Owner to which the follower charges the reading.
+	Owner string `json:",omitempty"`
 }
 
 func (r *reading) report() Served {
@@ -57,6 +60,9 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 		if wanted && isDue && s.readings.get(r.key) == r {
 			served := r.report()
 			served.Rejected = r.rejected
+			if owner := s.readings.ownerOf(r.key.Group); owner != (limits.Owner{}) {
+				served.Owner = owner.String()
+			}
 			list = append(list, served)
 		}
 		r.rejected = 0
@@ -123,16 +129,17 @@ func (s *Service) AddServed(list []Served) {
 		if effects.Ignore {
 			continue
 		}
-		s.noteReported(r.Key, reset)
+		s.noteReported(r.Key, reset, limits.ParseOwner(r.Owner))
 		if r.Rejected > 0 {
 			s.Rejected(r.Group, r.Topic, r.Rejected)
 		}
 	}
 }
 
-func (s *Service) noteReported(k Key, reset resetStamp) {
+func (s *Service) noteReported(k Key, reset resetStamp, owner limits.Owner) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
+	s.readings.assign(k.Group, owner)
 	if r := s.readings.get(k); r != nil {
 		r.term = s.terms
 		r.reset = reset

@@ -32,10 +32,7 @@ func (s *Service) isSuspect(k Key) bool {
 
 // runningGroups returns the groups that may have a consumer now. isKnown is false if any name may be that of one.
 func (s *Service) runningGroups() (groups []string, isKnown bool) {
-	s.readingsMu.RLock()
-	isFull := s.readings.isFull()
-	s.readingsMu.RUnlock()
-	if s.Members == nil || isFull || lossMark.Has(s.Tables, Key{}) {
+	if s.Members == nil || lossMark.Has(s.Tables, Key{}) {
 		return nil, false
 	}
 	groups = s.Members.ConsumerGroups() // A group may have been deleted under its members.

@@ -292,6 +292,7 @@ func (s *Service) recordPull(r *read, result *brokerapi.PullResult) {
 	s.Offsets.RecordPull(r.key, offset.Pulled{
 		Offset: r.offset, Next: result.NextOffset, Min: result.MinOffset, Member: r.member, Rejected: r.rejected,
 		Moved: result.Code == code.PullOffsetMoved && result.Remark != store.OffsetTooSmall.String(),
+		Owner: r.owner,
 	})
 	r.rejected = 0
 }
