@@ -144,9 +144,12 @@ func startLMQs(b *Broker) kind.Service {
 	table := b.derived.lmqs
 	b.derived.lmqAppender = lmq.NewAppender(table, b.store)
 	lateKinds{b}.connectLMQs()
+	admission := lmq.Admission{
+		Config: b.conf.Load, Meta: b.meta, Table: table, Journal: b.journal, Level: b.store.Level,
+	}
 	return kind.Service{
 		Run:   func(ctx context.Context) error { return table.RunTrim(ctx, b.clk, b.log, b.store) },
-		Admit: lmq.Admission{Config: b.conf.Load, Meta: b.meta, Table: table}.Admit,
+		Admit: admission.Admit,
 		Owes:  (&lmq.Debts{Table: table, Tables: b.store.State, Record: b.store.Record, Clock: b.clk}).Owes,
 	}
 }

@@ -109,6 +109,8 @@ type Send struct {
 	// QueueID is the queue that the client has chosen, or that was chosen for it.
 	QueueID int32
 	Body    []byte
+	// User has sent it, and is empty without access control.
+	User string
 	// Props may be replaced, but not changed in place.
 	Props message.Props
 	// MayBlock is false on a connection's reader. Admit returns brokerapi.ErrWouldBlock to be called

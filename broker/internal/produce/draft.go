@@ -159,7 +159,10 @@ func (s *Service) askKinds(
 	p *pendingSend, call *brokerapi.Call, topic *body.TopicConfig, content []byte, props *clientProps,
 ) error {
 	m := &p.asked
-	*m = kind.Send{Topic: topic, QueueID: p.result.QueueID, Body: content, Props: props.text, MayBlock: call.MayBlock}
+	*m = kind.Send{
+		Topic: topic, QueueID: p.result.QueueID, Body: content, User: call.User, Props: props.text,
+		MayBlock: call.MayBlock,
+	}
 	for _, admit := range s.deps.Admits {
 		m.DivertTo = ""
 		if err := admit(m); err != nil {

@@ -3,12 +3,14 @@ package lite
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -56,6 +58,9 @@ func (s *Service) Subscribe(call brokerapi.Call, entries []body.LiteSubscription
 		return err
 	}
 	c := &change{master: m, call: &call}
+	if s.Store.Level() >= format.Level8 {
+		c.growth.User = strings.Clone(call.User)
+	}
 	for i := range entries {
 		if err := c.plan(&entries[i]); err != nil {
 			m.endChanges(c.begun)
@@ -160,7 +165,7 @@ func (c *change) planAddition(e *body.LiteSubscriptionDTO, k clientKey, register
 	}
 	partial := e.Action == "PARTIAL_ADD"
 	names := slices.Compact(slices.Sorted(slices.Values(e.LiteTopicSet)))
-	add := lmq.Op{Kind: lmq.Subscribe, GroupKey: k.GroupKey, Client: k.id}
+	add := lmq.Op{Kind: lmq.Subscribe, GroupKey: k.GroupKey, Client: k.id, User: c.growth.User}
 	if lite.Exclusive && partial {
 		add.Kind = lmq.SubscribeAlone
 		add.Rewind = lite.RewindEvicted

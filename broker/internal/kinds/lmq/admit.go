@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // Admission checks the sends that name light message queues.
@@ -17,11 +20,38 @@ type Admission struct {
 	Config func() *conf.Broker
 	Meta   *meta.Catalog
 	Table  *Table
+	// Journal and Level serve to state the users of new queues. They are not needed for a send without a user.
+	Journal *journal.Journal
+	Level   func() format.Level
+}
+
+// admission is that of one message.
+type admission struct {
+	Admission
+	user string
+	// created lists the queues that do not exist yet, if there is a user.
+	created []Item
 }
 
 // Admit implements kind.Service.Admit. It checks the queues that a message names. It turns a lite
 // topic into the name of its queue, in m.Props. In retries and dead letters they have no effect.
 func (a Admission) Admit(m *kind.Send) error {
+	one := admission{Admission: a}
+	if m.User != "" && a.Level() >= format.Level8 {
+		one.user = m.User
+	}
+	if err := one.admit(m); err != nil || len(one.created) == 0 {
+		return err
+	}
+	// The message follows this record in the log, and flushes it. Whatever refuses the record refuses the message too.
+	if term := a.Journal.Writable(); term != nil {
+		op := Op{Kind: Create, User: one.user, Items: one.created}
+		_ = term.AppendBody(state.Append(nil, op.Change()), nil)
+	}
+	return nil
+}
+
+func (a *admission) admit(m *kind.Send) error {
 	topic := m.Topic.TopicName
 	var queues, liteTopic []byte
 	if rocketmq.MayNameLMQs(m.Props) {
@@ -68,7 +98,7 @@ func (a Admission) Admit(m *kind.Send) error {
 }
 
 // admitLMQ checks that a message for a topic may enter a queue that its sender has named.
-func (a Admission) admitLMQ(topic, queue string) error {
+func (a *admission) admitLMQ(topic, queue string) error {
 	parent, name, lite := rocketmq.SplitLiteQueue(queue)
 	switch {
 	case !rocketmq.IsLMQ(queue) || queue == rocketmq.LMQPrefix:
@@ -93,10 +123,14 @@ func (a Admission) admitLMQ(topic, queue string) error {
 }
 
 // checkLimits checks that the table has room for a message in a queue whose name is valid.
-func (a Admission) checkLimits(queue string) error {
+func (a *admission) checkLimits(queue string) error {
 	quota := maxQueues
 	if c := a.Config(); c.EnableLmqQuota {
 		quota = min(quota, int(c.MaxLmqConsumeQueueNum))
 	}
-	return a.Table.Admit(queue, quota)
+	isNew, err := a.Table.Admit(queue, a.user, quota)
+	if isNew && a.user != "" {
+		a.created = append(a.created, Item{Name: queue})
+	}
+	return err
 }

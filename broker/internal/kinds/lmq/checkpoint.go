@@ -48,7 +48,7 @@ func (t *Table) captureLocked() *delta {
 			continue
 		}
 		if e.created > t.saved {
-			value = t.appendName(value[:0], e)
+			value = t.appendNameRow(value[:0], id)
 			d.rows = (&row{kind: nameRow, created: e.created, value: value}).appendTo(d.rows)
 		}
 		value = t.appendQueue(value[:0], id)
@@ -70,7 +70,7 @@ func (t *Table) estimateRowsLocked() int {
 	size := headerSize + unitBytes*int(t.tail.len())
 	for id := range t.unsaved.all() {
 		if e := t.entries.at(id); e.created > t.saved {
-			size += max(queueBytes, bytesBesideName+t.nameLen(e))
+			size += max(queueBytes, bytesBesideName+t.nameLen(e)+len(t.users.nameOf(t.users.of(id))))
 		} else {
 			size += queueBytes
 		}

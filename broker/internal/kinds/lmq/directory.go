@@ -14,7 +14,7 @@ type entry struct {
 	// a free slot. On every replica it tells the queue from all others, even those of the same name.
 	created int64
 	// min is the offset of the first message that this replica still has. next is the offset of the
-	// next message, and 0 in a queue that exists only for its subscriptions.
+	// next message, and 0 in a queue that exists only for its subscriptions, or by a Create.
 	min, next int64
 	// name is that of the lite topic, or the whole name of any other queue.
 	name       string
@@ -34,7 +34,7 @@ type parent struct {
 	prefix string // of the names of its queues
 	index  uint32
 	filled int   // lite topics that have had a message
-	used   usage // of its lite topics and their clients
+	used   usage // of those of its lite topics and their clients that have no user
 	// wildcards holds the groups that have a pattern.
 	wildcards []*group
 }
@@ -46,10 +46,11 @@ type directory struct {
 	byHash  map[uint32]slot
 	filled  int // queues that have had a message
 
-	// parentless is the usage of the queues that are no lite topics.
+	// parentless is the usage of the queues that are no lite topics, and have no user.
 	parentless usage
-	// Invariant: total is the sum of parentless and of the usage of each parent.
+	// Invariant: total is the sum of parentless and of the usage of each parent and each user.
 	total usage
+	users users
 
 	parents       []*parent // The first is nil.
 	parentsByName map[string]*parent
@@ -113,14 +114,14 @@ func (d *directory) split(queue string) (parent uint32, name string) {
 // ensure returns the slot of a queue, which the record at a log offset creates if necessary.
 func (d *directory) ensure(queue string, at int64) slot {
 	parent, name := d.split(queue)
-	return d.ensureIn(parent, name, at)
+	return d.ensureIn(parent, name, noUser, at)
 }
 
-func (d *directory) ensureIn(parent uint32, name string, at int64) slot {
+func (d *directory) ensureIn(parent uint32, name string, user userID, at int64) slot {
 	d.reach(at)
 	id := d.lookUp(parent, name)
 	if id == none {
-		id = d.insert(parent, name, d.nextCreated())
+		id = d.insert(parent, name, user, d.nextCreated())
 		d.changed.add(id)
 	}
 	return id
@@ -136,12 +137,13 @@ func (d *directory) nextCreated() int64 {
 	return d.now
 }
 
-func (d *directory) insert(parent uint32, name string, created int64) slot {
+func (d *directory) insert(parent uint32, name string, user userID, created int64) slot {
 	id := d.entries.take()
 	h := d.hash(parent, name)
 	*d.entries.at(id) = entry{created: created, name: strings.Clone(name), parent: parent, sameHash: d.byHash[h]}
 	d.byHash[h] = id
-	d.charge(parent, 1, usageOfQueue(name))
+	d.users.assign(id, user)
+	d.charge(parent, user, 1, usageOfQueue(name))
 	return id
 }
 
@@ -169,7 +171,7 @@ func (d *directory) remove(id slot) {
 		delete(d.byHash, h)
 	}
 	d.tombstones = append(d.tombstones, e.created)
-	d.charge(e.parent, -1, usageOfQueue(e.name))
+	d.charge(e.parent, d.users.of(id), -1, usageOfQueue(e.name))
 	d.entries.release(id)
 }
 

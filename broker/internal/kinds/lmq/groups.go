@@ -29,6 +29,7 @@ type client struct {
 	name   string
 	id     ownerID
 	group  *group
+	user   userID
 	queues map[slot]struct{} // its subscriptions
 	ready  fifo              // It is not derived from the log, and may name queues that have nothing.
 }
@@ -87,11 +88,14 @@ func (m *memory) addGroup(k GroupKey, id ownerID) *group {
 	return g
 }
 
-func (m *memory) addClient(g *group, name string, id ownerID) *client {
+func (m *memory) addClient(g *group, name, user string, id ownerID) *client {
 	c := &client{name: strings.Clone(name), id: id, group: g, queues: map[slot]struct{}{}}
+	if usageOfClient(name) != (usage{}) { // Any other is charged nothing, and its user need not be saved.
+		c.user = m.users.ensure(user)
+	}
 	g.clients[c.name] = c
 	m.clientsByID[id] = c
-	m.charge(g.parent.index, 1, usageOfClient(name))
+	m.charge(g.parent.index, c.user, 1, usageOfClient(name))
 	return c
 }
 
@@ -129,10 +133,11 @@ func (t *Table) subscribeLocked(at int64, op *Op) {
 	g := t.ensureGroup(op.GroupKey)
 	c := g.clients[op.Client]
 	if c == nil {
-		c = t.addClient(g, op.Client, t.nextOwner())
+		c = t.addClient(g, op.Client, op.User, t.nextOwner())
 	}
+	user := t.users.ensure(op.User)
 	for _, item := range op.Items {
-		id := t.ensureIn(g.parent.index, item.Name, at)
+		id := t.ensureIn(g.parent.index, item.Name, user, at)
 		taken := false
 		switch op.Kind {
 		case SubscribeAlone:
@@ -183,7 +188,7 @@ func (t *Table) removeClientLocked(c *client) {
 	}
 	delete(c.group.clients, c.name)
 	delete(t.clientsByID, c.id)
-	t.charge(c.group.parent.index, -1, usageOfClient(c.name))
+	t.charge(c.group.parent.index, c.user, -1, usageOfClient(c.name))
 	t.ownersChanged++
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// The table names no user, because it is derived from the log. So parent topics divide its memory as
-// owners do, and the LMQs that have no parent count as one further owner.
+// Users divide the table's memory. The operation that creates a queue or a client states its user (users.go). What
+// has none is divided among the parent topics, and the LMQs that have neither count as one further owner.
 
 const (
 	// maxQueues bounds the queues of a broker, and also its subscriptions.
@@ -38,12 +38,16 @@ func usageOfQueue(name string) usage {
 
 func usageOfClient(id string) usage { return usage{excess: limits.Excess(len(id), usualClientIDLen)} }
 
-// charge adds to the usage of the parent with an index, or with a sign of -1 takes from it.
-func (d *directory) charge(parent uint32, sign int64, u usage) {
+// charge adds to the usage of the user with an index, or else to that of the parent with an index. With a sign of
+// -1 it takes from it.
+func (d *directory) charge(parent uint32, user userID, sign int64, u usage) {
 	d.total.add(sign, u)
-	if parent == 0 {
+	switch {
+	case user != noUser:
+		d.users.list[user-1].used.add(sign, u)
+	case parent == 0:
 		d.parentless.add(sign, u)
-	} else {
+	default:
 		d.parents[parent].used.add(sign, u)
 	}
 }
@@ -64,15 +68,15 @@ func (t *Table) sizeLocked() int64 {
 // Limit returns how many queues with short names there is memory for, and how many subscriptions.
 func (t *Table) Limit() int { return int(t.Memory.Limit(maxQueues)) }
 
-// fitsLocked reports whether the queues of a parent topic may grow by so much. An empty name stands
-// for the LMQs.
-func (t *Table) fitsLocked(parent string, growth usage) bool {
+// fitsLocked reports whether a user may add so much to the queues of a parent topic. The user may be empty, and an
+// empty parent stands for the LMQs. The lite topics without a user count against all who add to their parent.
+func (t *Table) fitsLocked(parent, user string, growth usage) bool {
 	t.Memory.Set(t.sizeLocked())
-	var own usage
-	if parent == "" {
+	own := t.users.usageOf(user)
+	if p := t.parentsByName[parent]; p != nil {
+		own.add(1, p.used)
+	} else if parent == "" && user == "" {
 		own = t.parentless
-	} else if p := t.parentsByName[parent]; p != nil {
-		own = p.used
 	}
 	return limits.Fits(int64(t.Limit()), t.total.units(), own.units(), growth.units())
 }
@@ -80,21 +84,21 @@ func (t *Table) fitsLocked(parent string, growth usage) bool {
 // maxTail bounds the units that wait for a checkpoint.
 const maxTail = 4 << 20
 
-// Admit returns the reason why a queue takes no message now, if at most quota queues may have had
-// one. Messages that are not confirmed yet do not count.
-func (t *Table) Admit(queue string, quota int) error {
+// Admit returns the reason why a queue takes no message of a user now, if at most quota queues may have had
+// one. Messages that are not confirmed yet do not count. isNew is set if the queue does not exist.
+func (t *Table) Admit(queue, user string, quota int) (isNew bool, _ error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.tail.len() >= maxTail {
-		return code.New(code.SystemBusy,
+		return false, code.New(code.SystemBusy,
 			"%d entries of light message queues wait to be saved; send again later", t.tail.len())
 	}
 	id := t.find(queue)
 	if id != none && t.entries.at(id).next > 0 {
-		return nil
+		return false, nil
 	}
 	if t.filled >= quota {
-		return code.New(code.LMQQuotaExceeded,
+		return false, code.New(code.LMQQuotaExceeded,
 			"%.255q would be one more than the %d LMQs and lite topics that are allowed", queue, quota)
 	}
 	parent, name, isLite := rocketmq.SplitLiteQueue(queue)
@@ -102,15 +106,19 @@ func (t *Table) Admit(queue string, quota int) error {
 		parent = ""
 		name = queue
 	}
-	if id != none || t.fitsLocked(parent, usageOfQueue(name)) {
-		return nil
+	if id != none || t.fitsLocked(parent, user, usageOfQueue(name)) {
+		return id == none, nil
 	}
-	return code.New(code.LMQQuotaExceeded,
+	return false, code.New(code.LMQQuotaExceeded,
 		"%.255q would exceed the memory for %d LMQs and lite topics with short names", queue, t.Limit())
 }
 
 // Growth sums what the subscriptions of one request would add to a table. The zero value is empty.
-type Growth struct{ added usage }
+type Growth struct {
+	// User, which may be empty, has sent the request.
+	User  string
+	added usage
+}
 
 // FitsSubscriptions adds a client's subscriptions to the growth of its request, and reports whether
 // there is memory for all of it. Those that add nothing always fit.
@@ -127,5 +135,5 @@ func (t *Table) FitsSubscriptions(growth *Growth, k GroupKey, clientID string, n
 			growth.added.add(1, usageOfQueue(name))
 		}
 	}
-	return growth.added == before || t.fitsLocked(k.Parent, growth.added)
+	return growth.added == before || t.fitsLocked(k.Parent, growth.User, growth.added)
 }

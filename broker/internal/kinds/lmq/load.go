@@ -74,7 +74,8 @@ func loadQueues(tx *tablefile.Tx, m *memory, u *unmerged) error {
 		if err != nil {
 			return err
 		}
-		return m.loadQueue(r, name)
+		_, err = m.loadQueue(r, name)
+		return err
 	})
 }
 
@@ -87,12 +88,11 @@ func (u *unmerged) load(tx *tablefile.Tx, m *memory) (err error) {
 			name, err = names.find(r.created)
 		}
 		if err == nil {
-			err = m.loadQueue(r, name)
+			slots[r.created], err = m.loadQueue(r, name)
 		}
 		if err != nil {
 			return err
 		}
-		slots[r.created] = m.find(borrow(name))
 		m.changed.add(slots[r.created])
 		if ok {
 			m.saved = min(m.saved, r.created-1)

@@ -46,6 +46,8 @@ const (
 	Mark
 	// Keep is an Extend that is void unless the message has a mark, and that leaves it. It needs format level 8.
 	Keep
+	// Create makes each item an empty queue of User, unless it exists. It needs format level 8.
+	Create
 
 	opKindEnd
 )
@@ -59,6 +61,8 @@ type Op struct {
 	GroupKey
 	Client  string
 	Attempt string
+	// User is charged for the queues and the client that the operation creates. It is empty below format level 8.
+	User string
 	// PopTime is that of a Take. It must be above those of its items.
 	PopTime     int64
 	InvisibleMs int64
@@ -70,7 +74,7 @@ type Op struct {
 
 // Item is the part of an Op that concerns one queue.
 type Item struct {
-	// Name is that of a lite topic of Parent. In an Import it is the whole name of a queue.
+	// Name is that of a lite topic of Parent. In an Import or a Create it is the whole name of a queue.
 	Name                          string
 	Created, Offset, PopTime, End int64
 	Messages                      []int64 // ascending offsets
@@ -93,6 +97,9 @@ func (op *Op) Change() state.Change {
 		b = codec.AppendString(b, item.Name)
 		b = codec.AppendInts(b, item.Created, item.Offset, item.PopTime, item.End, int64(len(item.Messages)))
 		b = codec.AppendInts(b, item.Messages...)
+	}
+	if op.User != "" {
+		b = codec.AppendString(b, op.User)
 	}
 	return state.LiteOp(op.Group, op.Parent, borrow(b))
 }
@@ -118,6 +125,9 @@ func (op *Op) Decode(c *state.Change) error {
 		if r.Err() != nil {
 			break
 		}
+	}
+	if r.Len() > 0 {
+		op.User = text()
 	}
 	return r.Finish()
 }
@@ -152,6 +162,8 @@ func (t *Table) applyOpLocked(at, storeMs int64, op *Op) {
 		for _, item := range op.Items {
 			t.expireLocked(t.findLite(t.parentsByName[op.Parent], item.Name), &item)
 		}
+	case Create:
+		t.createLocked(at, storeMs, op)
 	case Import:
 		for _, item := range op.Items {
 			t.importLocked(t.ensure(item.Name, at), item.End, storeMs)

@@ -220,7 +220,8 @@ func (t *Table) Expired(parent string, beforeMs int64, patterns map[string]strin
 ) (items []Item) {
 	t.scan(parent, func(id slot, e *entry) {
 		offset, isPulled := pulled[e.name]
-		if e.next == 0 || int64(e.lastSecond)*1000 > beforeMs || len(items) == limit || offset == NoOffset {
+		isOnlySubscribed := e.next == 0 && e.links != none
+		if isOnlySubscribed || int64(e.lastSecond)*1000 > beforeMs || len(items) == limit || offset == NoOffset {
 			return
 		}
 		hasReader := e.links != none

@@ -18,7 +18,7 @@ type rowKind byte
 const (
 	// ownersRow lists the groups and clients. There is one, with the key 0.
 	ownersRow rowKind = 'o'
-	// nameRow holds the name of a queue, and queueRow its bounds, links and leases.
+	// nameRow holds the name and the user of a queue, and queueRow its bounds, links and leases.
 	nameRow  rowKind = 'n'
 	queueRow rowKind = 'q'
 	// unitsRow holds consecutive units of a queue, from the row's offset on.
@@ -119,14 +119,18 @@ func (r *row) explain(err error) error {
 
 func (m *memory) appendOwners(dst []byte) []byte {
 	dst = codec.AppendInts(dst, int64(m.lastOwner), int64(len(m.groups)))
+	var users []byte
 	for _, g := range m.sortedGroups() {
 		dst = codec.AppendString(codec.AppendString(dst, g.Group), g.Parent)
 		dst = codec.AppendInts(dst, int64(g.id), int64(len(g.clients)))
 		for _, c := range g.sortedClients() {
 			dst = codec.AppendInts(codec.AppendString(dst, c.name), int64(c.id))
+			if c.user != noUser {
+				users = codec.AppendString(codec.AppendInts(users, int64(c.id)), m.users.nameOf(c.user))
+			}
 		}
 	}
-	return dst
+	return append(dst, users...)
 }
 
 func (m *memory) loadOwners(r row) error {
@@ -139,7 +143,16 @@ func (m *memory) loadOwners(r row) error {
 		for range in.Count() {
 			name := in.Text()
 			in.Require(g.clients[name] == nil, "repetition of a client")
-			m.addClient(g, name, m.readNewOwner(&in))
+			m.addClient(g, name, "", m.readNewOwner(&in))
+		}
+	}
+	for in.Len() > 0 && in.Err() == nil {
+		c := m.clientsByID[ownerID(in.Int())]
+		user := m.users.ensure(in.Text())
+		if in.Require(c != nil, "client") {
+			m.charge(c.group.parent.index, c.user, -1, usageOfClient(c.name))
+			c.user = user
+			m.charge(c.group.parent.index, c.user, 1, usageOfClient(c.name))
 		}
 	}
 	return r.explain(in.Finish())
@@ -179,9 +192,13 @@ func (l *lease) appendTo(dst []byte) []byte {
 }
 
 // loadQueue adds a queue from its two rows. The owners must have been loaded.
-func (m *memory) loadQueue(r row, queueName []byte) error {
-	parent, name := m.split(borrow(queueName))
-	id := m.insert(parent, name, r.created)
+func (m *memory) loadQueue(r row, nameValue []byte) (slot, error) {
+	queueName, user, err := parseNameRow(nameValue)
+	if err != nil {
+		return none, (&row{kind: nameRow, created: r.created, value: nameValue}).explain(err)
+	}
+	parent, name := m.split(queueName)
+	id := m.insert(parent, name, m.users.ensure(user), r.created)
 	e := m.entries.at(id)
 	in := codec.NewReader(r.value, errRow)
 	e.min = in.Int()
@@ -202,7 +219,7 @@ func (m *memory) loadQueue(r row, queueName []byte) error {
 			m.loadLease(readerKey{id, owner}, &in)
 		}
 	}
-	return r.explain(in.Finish())
+	return id, r.explain(in.Finish())
 }
 
 func (m *memory) loadLease(k readerKey, in *codec.Reader) {

@@ -202,9 +202,10 @@ func TestDatabaseWithoutACheckpointIsIgnored(t *testing.T) {
 
 func TestSendsAreRefusedWhileCheckpointsFail(t *testing.T) {
 	_, r := startTable(t)
-	check.NoError(t, r.Admit("%LMQ%a", 1))
+	check.Must(r.Admit("%LMQ%a", "", 1))
 	r.tail.end = maxTail
-	check.Equal(t, "refused", r.Admit("%LMQ%a", 1) != nil, true)
+	_, err := r.Admit("%LMQ%a", "", 1)
+	check.Equal(t, "refused", err != nil, true)
 }
 
 func TestViewLastsAsLongAsItIsUsed(t *testing.T) {
