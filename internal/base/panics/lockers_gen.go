@@ -95,7 +95,7 @@ var lockers = map[string][]string{
 		"addReadings",
 	},
 	"broker/internal/consume/offset/pulls.go": {
-		"addPull", "expectStart", "hasSeenPulls", "lacksRoomForReading", "readingOf",
+		"addPull", "expectStart", "hasSeenPulls", "readingOf",
 	},
 	"broker/internal/consume/offset/query.go": {
 		"awaitCommit",
@@ -117,6 +117,9 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/consume/offset/step.go": {
 		"memoryOf", "snapshot", "step", "stepLocked", "updateMemory",
+	},
+	"broker/internal/consume/offset/suspects.go": {
+		"nameSuspects",
 	},
 	"broker/internal/consume/orderlock/orderlock.go": {
 		"Held",
@@ -962,7 +965,7 @@ var lockers = map[string][]string{
 		"chargeName",
 	},
 	"proxy/internal/messaging/ordered.go": {
-		"awaitRoom", "markAll", "noteArrival", "noteWritten", "pushes", "unmarkAfter",
+		"awaitRoom", "mark", "markAll", "noteArrival", "noteWritten", "pushes", "unmarkAfter",
 	},
 	"proxy/internal/messaging/renewal.go": {
 		"brokerOf", "renew", "renewDueLocked.func", "startRenewal", "stopRenewal",
