@@ -39,8 +39,8 @@
 // A member leaves when it has lost its connection, has stopped acknowledging, lags, or announces its
 // shutdown (Leader.left), or when it is much slower than the others (slow.go). A slow disk is named,
 // and a master hands over for it (slowdisk.go). Time in which the master itself stood still counts against
-// no member. A replica joins in two steps: once it is near
-// the log's end, new records wait for it too, and once it has all earlier ones it is proposed.
+// no member. A replica joins in two steps: once it has begun to append and is near the log's end,
+// new records wait for it too, and once it has all earlier ones it is proposed.
 //
 // # Joining a master
 //
