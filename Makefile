@@ -115,7 +115,7 @@ tenants-short: ## one team sends drawn requests at every door of a cluster, and 
 	go test -count=1 -vet=off -v -timeout 9m ./tests/cluster/tenants
 
 tenants: ## the same with a million requests from SEED=1 (TENANTS='-all -castor BINARY', or other flags of the package)
-	go test -count=1 -vet=off -v -timeout 2h ./tests/cluster/tenants -seed $(or $(SEED),1) -requests 1000000 -floods 160 $(TENANTS)
+	go test -count=1 -vet=off -v -timeout 2h ./tests/cluster/tenants -seed $(or $(SEED),1) -requests 1000000 -floods 160 -lists 1000 $(TENANTS)
 
 sizes-test: ## the sizes of stores that depend on the machine's speed; needs an idle machine
 	go test -count=1 -vet=off -run 'TestSizingPredictsTheDisk|TestDevTakesTheLargestMessageWithLittleDisk' ./cmd/castor

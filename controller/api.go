@@ -31,13 +31,14 @@ import (
 // routes says which request is served by what. What needs the quorum is parked until it has decided, so no handler blocks.
 // Java: ControllerRequestProcessor.
 func (s *Server) routes() []remoting.Route {
+	decoding := remoting.NewDecoding(nil)
 	return []remoting.Route{
-		{Code: code.ControllerAlterSyncStateSet, Serve: remoting.On(s.alterSyncStateSet)},
+		{Code: code.ControllerAlterSyncStateSet, Serve: decoding.Around(remoting.On(s.alterSyncStateSet))},
 		{Code: code.ControllerElectMaster, Serve: remoting.On(s.electMaster)},
 		{Code: code.ControllerRegisterBroker, Serve: remoting.On(s.registerBroker)},
 		{Code: code.ControllerGetReplicaInfo, Serve: remoting.On(s.replicaInfo)},
 		{Code: code.ControllerGetMetadataInfo, Serve: s.metadata},
-		{Code: code.ControllerGetSyncStateData, Serve: s.syncStateData},
+		{Code: code.ControllerGetSyncStateData, Serve: decoding.Around(s.syncStateData)},
 		{Code: code.GetRecentElections, Serve: s.recentElections},
 		{Code: code.ControllerGetNextBrokerID, Serve: remoting.On(s.nextBrokerID)},
 		{Code: code.ControllerApplyBrokerID, Serve: remoting.On(s.applyBrokerID)},
@@ -46,9 +47,9 @@ func (s *Server) routes() []remoting.Route {
 		{Code: code.GetControllerConfig, Lane: s.admin, Serve: s.getConfig},
 		{Code: code.UpdateControllerConfig, Lane: s.admin, Serve: s.updateConfig},
 		{Code: code.GetDiagnostics, Lane: s.admin, Serve: diagnostics.Serve},
-		{Code: code.ReviveSite, Lane: s.admin, Serve: s.reviveSite},
+		{Code: code.ReviveSite, Lane: s.admin, Serve: decoding.Around(s.reviveSite)},
 		{Code: code.RebalanceMasters, Lane: s.admin, Serve: s.rebalanceMasters},
-		{Code: code.FinishUpgrade, Serve: s.finishUpgrade},
+		{Code: code.FinishUpgrade, Serve: decoding.Around(s.finishUpgrade)},
 		{Code: code.DismissConflicts, Lane: s.admin, Serve: s.dismissConflicts},
 		{Code: quorumCode, Serve: s.fromController},
 	}

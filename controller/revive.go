@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -35,7 +35,7 @@ var errQuorumAlive = errors.New("a majority of the controllers works: the quorum
 // reviveSite serves REVIVE_SITE. It blocks.
 func (s *Server) reviveSite(r *remoting.Request) error {
 	var req reviveRequest
-	if err := json.Unmarshal(r.Body, &req); err != nil {
+	if err := fastjson.UnmarshalStandard(r.Body, &req); err != nil {
 		return code.New(code.InvalidParameter, "body: %v", err)
 	}
 	if req.Assess != "" {

@@ -243,7 +243,8 @@ func decodeRegistration(data []byte, version code.Version) (*body.RegisterBroker
 		return body.DecodeRegisterBrokerBody(data)
 	}
 	out := new(body.RegisterBrokerBody)
-	if err := fastjson.Unmarshal(data, &out.TopicConfigSerializeWrapper.TopicConfigSerializeWrapper); err != nil {
+	table := &out.TopicConfigSerializeWrapper.TopicConfigSerializeWrapper
+	if err := body.NewRegistrationBudget().Unmarshal(data, table); err != nil {
 		return nil, fmt.Errorf("decode the broker's topic table: %w", err)
 	}
 	return out, nil

@@ -48,7 +48,7 @@ func openKV(files vfs.FS, path string) (*kvStore, error) {
 	}
 	var file kvFile
 	if text = bytes.TrimSpace(text); len(text) > 0 {
-		if err := fastjson.Unmarshal(text, &file); err != nil {
+		if err := fastjson.UnmarshalTrusted(text, &file); err != nil {
 			return nil, fmt.Errorf("parse the key-value configuration %s: %w", path, err)
 		}
 	}

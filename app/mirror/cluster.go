@@ -101,7 +101,7 @@ func (c *cluster) callJSON(ctx context.Context, addr string, rc code.Request, h 
 	if err != nil || out == nil {
 		return err
 	}
-	return fastjson.Unmarshal(r.Body, out)
+	return fastjson.UnmarshalTrusted(r.Body, out)
 }
 
 // routeShape returns the queue counts in a topic's route.

@@ -177,7 +177,7 @@ func Body[T any](r *remoting.Reply, err error) (*T, error) {
 	if len(r.Body) == 0 {
 		return v, nil
 	}
-	if err := fastjson.Unmarshal(r.Body, v); err != nil {
+	if err := fastjson.UnmarshalTrusted(r.Body, v); err != nil {
 		return nil, fmt.Errorf("the server sent a malformed response: %w", err)
 	}
 	return v, nil

@@ -57,14 +57,20 @@ func (b BitSet) AppendFastJSON(dst []byte) []byte {
 	return append(dst, '"')
 }
 
+var errLongBitSet = errors.New("batch ack: bit set too long")
+
 // UnmarshalFastJSON implements fastjson.Unmarshaler. It accepts Base64 or a list of Java's signed bytes.
 func (b *BitSet) UnmarshalFastJSON(raw []byte) error {
+	const maxTextPerByte = 16 // as in a list with an indented number on each line
+	if len(raw) > maxTextPerByte*maxBitSetBytes {
+		return errLongBitSet
+	}
 	bytes, err := readBytes(raw)
 	if err != nil {
 		return err
 	}
 	if len(bytes) > maxBitSetBytes {
-		return errors.New("batch ack: bit set too long")
+		return errLongBitSet
 	}
 	*b = bytes
 	return nil

@@ -11,8 +11,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unsafe"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // RegisterBrokerBody is the body of REGISTER_BROKER.
@@ -27,6 +29,12 @@ const (
 	// maxInflatedSize limits what a compressed registration may expand to, in bytes: half a million topics.
 	maxInflatedSize = 32 << 20
 )
+
+// NewRegistrationBudget returns the memory that one registration may decode to. A topic takes 300
+// bytes of it, or 600 with attributes. A name server decodes one registration at a time.
+func NewRegistrationBudget() *fastjson.Budget {
+	return fastjson.NewBudget(max(96<<20, min(limits.MemoryShare(8), 512<<20)))
+}
 
 // Encode returns the body as JSON, or in the compressed form of RegisterBrokerBody.encode. That one loses the
 // TopicSysFlag and Order of topics, the mapping details and the mapping version.
@@ -57,13 +65,14 @@ func (b *RegisterBrokerBody) Encode(compressed bool) []byte {
 // header even where they compress. Empty data is a registration without topics.
 func DecodeRegisterBrokerBody(data []byte) (*RegisterBrokerBody, error) {
 	b := new(RegisterBrokerBody)
+	budget := NewRegistrationBudget()
 	var err error
 	switch {
 	case len(data) == 0:
 	case data[0] == zlibMark:
-		err = b.inflate(data)
+		err = b.inflate(data, budget)
 	default:
-		err = fastjson.Unmarshal(data, b)
+		err = budget.Unmarshal(data, b)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decode the register broker body: %w", err)
@@ -71,7 +80,7 @@ func DecodeRegisterBrokerBody(data []byte) (*RegisterBrokerBody, error) {
 	return b, nil
 }
 
-func (b *RegisterBrokerBody) inflate(data []byte) error {
+func (b *RegisterBrokerBody) inflate(data []byte, budget *fastjson.Budget) error {
 	z, err := zlib.NewReader(bytes.NewReader(data))
 	if err != nil {
 		return err
@@ -83,14 +92,14 @@ func (b *RegisterBrokerBody) inflate(data []byte) error {
 	if len(text) > maxInflatedSize {
 		return fmt.Errorf("the registration has more than %d bytes after decompression", maxInflatedSize)
 	}
-	r := blockReader{text}
+	r := blockReader{text, budget}
 	w := &b.TopicConfigSerializeWrapper
 	if err := r.json(&w.DataVersion); err != nil {
 		return fmt.Errorf("decode the data version: %w", err)
 	}
 	w.TopicConfigTable = make(map[string]TopicConfig)
-	err = r.list("topic", func(line []byte) error {
-		c, err := decodeTopicLine(string(line))
+	err = r.list("topic", unsafe.Sizeof(TopicConfig{}), func(line []byte) error {
+		c, err := decodeTopicLine(string(line), budget)
 		w.TopicConfigTable[c.TopicName] = c
 		return err
 	})
@@ -104,9 +113,9 @@ func (b *RegisterBrokerBody) inflate(data []byte) error {
 		return nil
 	}
 	w.TopicQueueMappingInfoMap = make(map[string]TopicQueueMappingInfo)
-	return r.list("queue mapping", func(text []byte) error {
+	return r.list("queue mapping", unsafe.Sizeof(TopicQueueMappingInfo{}), func(text []byte) error {
 		var info TopicQueueMappingInfo
-		err := fastjson.Unmarshal(text, &info)
+		err := budget.Unmarshal(text, &info)
 		w.TopicQueueMappingInfoMap[info.Topic] = info
 		return err
 	})
@@ -119,7 +128,8 @@ func appendBlock(dst, block []byte) []byte {
 
 // blockReader reads what appendBlock and a count before several blocks have written.
 type blockReader struct {
-	rest []byte
+	rest   []byte
+	budget *fastjson.Budget
 }
 
 var errCut = errors.New("the broker's registration is refused: its data is truncated, or a length is out of range")
@@ -151,11 +161,15 @@ func (r *blockReader) json(v any) error {
 	if err != nil {
 		return err
 	}
-	return fastjson.Unmarshal(block, v)
+	return r.budget.Unmarshal(block, v)
 }
 
-func (r *blockReader) list(name string, item func([]byte) error) error {
+// list reads the entries of a map whose values have size bytes.
+func (r *blockReader) list(name string, size uintptr, item func([]byte) error) error {
 	n, err := r.count()
+	if err == nil { // A map can be half empty.
+		err = r.budget.Charge(2 * n * int(unsafe.Sizeof(name)+size))
+	}
 	if err != nil {
 		return fmt.Errorf("decode the number of %ss: %w", name, err)
 	}
@@ -178,7 +192,7 @@ func encodeTopicLine(c TopicConfig) []byte {
 }
 
 // decodeTopicLine reads encodeTopicLine's text; senders before 5.0.0 leave the attributes out.
-func decodeTopicLine(line string) (TopicConfig, error) {
+func decodeTopicLine(line string, budget *fastjson.Budget) (TopicConfig, error) {
 	var c TopicConfig
 	c.SetDefaults()
 	parts := strings.SplitN(line, " ", 6)
@@ -196,5 +210,5 @@ func decodeTopicLine(line string) (TopicConfig, error) {
 	if len(parts) < 6 {
 		return c, nil
 	}
-	return c, fastjson.Unmarshal([]byte(parts[5]), &c.Attributes)
+	return c, budget.Unmarshal([]byte(parts[5]), &c.Attributes)
 }

@@ -244,7 +244,7 @@ func (d *decoder) bool() bool {
 }
 
 func (d *decoder) json(v any) {
-	if err := fastjson.Unmarshal(d.bytes(), v); err != nil {
+	if err := fastjson.UnmarshalTrusted(d.bytes(), v); err != nil {
 		d.Require(false, "JSON: "+err.Error())
 	}
 }

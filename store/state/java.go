@@ -214,7 +214,7 @@ func (im *importer) add(c Change) {
 
 func (im *importer) topics(data []byte) error {
 	var w body.TopicConfigAndMappingSerializeWrapper // A running broker sends the mappings with it.
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	for name, config := range w.TopicConfigTable {
@@ -228,7 +228,7 @@ func (im *importer) topics(data []byte) error {
 
 func (im *importer) groups(data []byte) error {
 	var w body.SubscriptionGroupWrapper
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	for name, config := range w.SubscriptionGroupTable {
@@ -249,7 +249,7 @@ func (im *importer) groups(data []byte) error {
 // know a queue, the file that was written later is right.
 func (im *importer) offsets(data []byte) error {
 	var w lmqOffsetTable
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	older := im.modTime.Before(im.offsetsAsOf)
@@ -285,7 +285,7 @@ func (im *importer) offsets(data []byte) error {
 
 func (im *importer) delayOffsets(data []byte) error {
 	var w body.DelayOffsetSerializeWrapper
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	for level, offset := range w.OffsetTable {
@@ -296,7 +296,7 @@ func (im *importer) delayOffsets(data []byte) error {
 
 func (im *importer) filters(data []byte) error {
 	var w filterTable
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	for topic, ofTopic := range w.FilterDataByTopic {
@@ -311,7 +311,7 @@ func (im *importer) filters(data []byte) error {
 
 func (im *importer) requestModes(data []byte) error {
 	var w body.MessageRequestModeSerializeWrapper
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	var typed struct { // The decoding above replaces an unknown mode by the default.
@@ -319,7 +319,7 @@ func (im *importer) requestModes(data []byte) error {
 			Mode string `json:"mode"`
 		} `json:"messageRequestModeMap"`
 	}
-	if err := fastjson.Unmarshal(data, &typed); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &typed); err != nil {
 		return err
 	}
 	for topic, ofTopic := range w.MessageRequestModeMap {

@@ -13,7 +13,7 @@ import (
 // mappings reads the file of Java's TopicQueueMappingManager, after topics.json.
 func (im *importer) mappings(data []byte) error {
 	var w body.TopicQueueMappingSerializeWrapper
-	if err := fastjson.Unmarshal(data, &w); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &w); err != nil {
 		return err
 	}
 	return im.addMappings(w.TopicQueueMappingInfoMap)

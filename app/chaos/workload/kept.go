@@ -187,7 +187,7 @@ func restore(subject string) Command {
 		query := fastjson.Marshal(&adminext.DeletionQuery{Subject: subject})
 		reply, err := w.cfg.Client.Call(w.running, addr, cluster.Request{Code: code.ListDeletions, Body: query})
 		if err == nil {
-			err = fastjson.Unmarshal(reply.Body, &list)
+			err = fastjson.UnmarshalTrusted(reply.Body, &list)
 		}
 		i := slices.IndexFunc(list.Deletions, func(d adminext.Deletion) bool { return d.Offsets > 0 })
 		if i < 0 {

@@ -146,7 +146,11 @@ func (p *producer) run(ctx context.Context) error {
 
 // sendInput sends lines until one fails or the input ends.
 func (p *producer) sendInput(ctx context.Context) *stop {
-	arrived := readAhead(ctx, p.Stdin)
+	maxBytes := maxPlainLineBytes
+	if p.json {
+		maxBytes = maxLineBytes
+	}
+	arrived := readAhead(ctx, p.Stdin, maxBytes)
 	for number := uint(1); ; {
 		var lines []inputLine
 		select {

@@ -16,6 +16,9 @@ import (
 // maxLineBytes leaves room for the escapes of the largest unpacked body, and for its stored form.
 const maxLineBytes = 6*packed.MaxUnpacked + 2*remoting.MaxFrame
 
+// maxPlainLineBytes bounds a line that is a body. No broker takes a longer one.
+const maxPlainLineBytes = remoting.LargestFrame
+
 // The input is read ahead until one of these limits is reached.
 const (
 	maxWindowLines = 1000
@@ -26,8 +29,8 @@ var errEndOfInput = errors.New("the input has ended")
 
 // readAhead returns a channel that yields all lines that have arrived since the last receive. It
 // never waits for further ones, so a line that is typed is sent at once.
-func readAhead(ctx context.Context, in io.Reader) <-chan []inputLine {
-	lines := readLines(ctx, in)
+func readAhead(ctx context.Context, in io.Reader, maxBytes int) <-chan []inputLine {
+	lines := readLines(ctx, in, maxBytes)
 	arrived := make(chan []inputLine)
 	go func() {
 		var list []inputLine
@@ -61,17 +64,17 @@ type inputLine struct {
 }
 
 // readLines reads in a goroutine, since an interrupt does not end a read.
-func readLines(ctx context.Context, in io.Reader) <-chan inputLine {
+func readLines(ctx context.Context, in io.Reader, maxBytes int) <-chan inputLine {
 	lines := make(chan inputLine)
 	go func() {
 		scanner := bufio.NewScanner(textfile.NewReader(in))
-		scanner.Buffer(nil, maxLineBytes)
+		scanner.Buffer(nil, maxBytes)
 		for more := true; more; {
 			next := inputLine{err: errEndOfInput}
 			if more = scanner.Scan() && scanner.Err() == nil; more {
 				next = inputLine{text: bytes.Clone(scanner.Bytes())}
 			} else if errors.Is(scanner.Err(), bufio.ErrTooLong) {
-				next.err = fmt.Errorf("the input line is longer than %d bytes", maxLineBytes)
+				next.err = fmt.Errorf("the input line is longer than %d bytes", maxBytes)
 			} else if scanner.Err() != nil {
 				next.err = scanner.Err()
 			}

@@ -73,6 +73,6 @@ func decodeList[T, W any](t *tool, path string, data []byte) (list []T, written 
 	if len(list) == 0 {
 		return nil, nil, fmt.Errorf("the file %s lists nothing: it needs a topic or consumer group to update", path)
 	}
-	err = fastjson.Unmarshal(data, &written)
+	err = fastjson.UnmarshalTrusted(data, &written)
 	return list, written, err
 }

@@ -139,7 +139,7 @@ func updateSubGroupList(t *tool) error {
 		var written struct {
 			Groups map[string]writtenGroup `json:"subscriptionGroupTable"`
 		}
-		err = fastjson.Unmarshal(data, &written)
+		err = fastjson.UnmarshalTrusted(data, &written)
 		for _, name := range slices.Sorted(maps.Keys(written.Groups)) {
 			err = cmp.Or(err, checkPolicy(name, written.Groups[name].Policy))
 		}

@@ -39,7 +39,7 @@ func (t *tool) readExport() (*exported, []byte, error) {
 		return nil, nil, err
 	}
 	var document any
-	if err := fastjson.Unmarshal(data, &document); err != nil {
+	if err := fastjson.UnmarshalTrusted(data, &document); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", t.opts.text("f"), err)
 	}
 	if _, isObject := document.(map[string]any); !isObject {

@@ -38,6 +38,7 @@ type Adapter struct {
 	Woken    ReplyBatch // It collects the replies to the pulls that have been woken together.
 	Quotas   *quota.Table
 	Refusals *limits.Refusals
+	Decoding *remoting.Decoding
 	Static   *static.Service // It may be nil.
 	Group    *gather.Group
 	delayed  delayedReplies
@@ -58,7 +59,7 @@ type Adapter struct {
 // NewAdapter returns an adapter whose lanes are not running yet.
 func NewAdapter(c *conf.Broker, refusals *limits.Refusals) *Adapter {
 	return &Adapter{
-		Lanes: newLanes(c), Refusals: refusals,
+		Lanes: newLanes(c), Refusals: refusals, Decoding: remoting.NewDecoding(refusals),
 		ForwardedPolls: limits.NewBudget(limits.ForwardedPollKind, maxForwardedPolls, refusals),
 		Throttled:      limits.NewBudget(limits.ThrottledKind, limits.Memory(16, 256<<20), refusals),
 	}

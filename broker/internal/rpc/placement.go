@@ -86,7 +86,8 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			r.placement = preferMaster
 		}
 		if isGuarded(c) || r.permission.role != nil {
-			table = append(table, s.finishRoute(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder)))
+			protected := s.Guard.protect(r, lanes[r.lane], &s.Forwarder)
+			table = append(table, s.finishRoute(r, s.chargeBody(c, r, protected)))
 			continue
 		}
 		if r.audited {
@@ -101,7 +102,8 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 				return quick(r)
 			}
 		}
-		table = append(table, s.finishRoute(r, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}))
+		open := remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}
+		table = append(table, s.finishRoute(r, s.chargeBody(c, r, open)))
 	}
 	return table
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -51,7 +52,7 @@ func (f *Forwarder) reportBeforeCommit(r *remoting.Request) {
 // TakeReadings serves REPORT_READINGS.
 func (x *OffsetHandlers) TakeReadings(r *remoting.Request) error {
 	var list []offset.Served
-	if err := json.Unmarshal(r.Body, &list); err != nil {
+	if err := fastjson.UnmarshalStandard(r.Body, &list); err != nil {
 		return code.New(code.InvalidParameter, "malformed readings: %v", err)
 	}
 	x.AddServed(list)

@@ -82,7 +82,7 @@ func (x *ReplicationHandlers) compareOrigin(r *remoting.Request) error {
 		return x.Guard.Lanes.Control.Redo()
 	}
 	var other identity.Origin
-	if err := json.Unmarshal(r.Body, &other); err != nil {
+	if err := fastjson.UnmarshalStandard(r.Body, &other); err != nil {
 		return code.New(code.InvalidParameter, "cannot decode the request's description of a CommitLog: %v", err)
 	}
 	text, _ := json.Marshal(ha.AnswerOrigin(x.HA, other)) // Numbers and strings always encode.

@@ -2,9 +2,9 @@ package rpc
 
 import (
 	"bytes"
-	"encoding/json"
 
 	"github.com/castor-mq/castor/broker/internal/transfer/saved"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -45,7 +45,7 @@ func (x *SavedHandlers) Settle(r *remoting.Request, request *adminext.SavedSettl
 func (x *SavedHandlers) Store(r *remoting.Request) error {
 	var m adminext.SavedMessage
 	head, data, _ := bytes.Cut(r.Body, []byte("\n"))
-	if err := json.Unmarshal(head, &m); err != nil {
+	if err := fastjson.UnmarshalStandard(head, &m); err != nil {
 		return code.New(code.InvalidParameter, "the request does not begin with a line that describes a message")
 	}
 	outcome, err := x.Messages.Put(x.Call(r), &m, data)

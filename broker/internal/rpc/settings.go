@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/settings"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -46,7 +47,7 @@ func HistoryToMaster(group string, mode ha.Mode, t cluster.Transport) func(conte
 // must come from a replica even while access control is off.
 func (x *SettingsHandlers) Sync(r *remoting.Request) error {
 	var p proposal
-	if err := json.Unmarshal(r.Body, &p); err != nil {
+	if err := fastjson.UnmarshalStandard(r.Body, &p); err != nil {
 		return code.New(code.InvalidParameter, "malformed proposal of settings: %v", err)
 	}
 	g := x.Guard

@@ -14,10 +14,10 @@ import (
 const (
 	// maxDepth limits how deep objects and arrays may nest where they are decoded. RocketMQ's bodies need 7.
 	maxDepth = 64
-	// growth and slack limit what a document may make the reader allocate beside strings: growth bytes per byte of text.
-	// Honest documents stay under 8; "[{},{},…]" would otherwise turn 16 MiB into gigabytes.
-	growth = 32
-	slack  = 64 << 10
+	// A list grows by copying up to shortList elements. The rest is counted and charged first.
+	shortList = 32
+	// Each list around an element counts it again. countWorkPerByte bounds that work.
+	countWorkPerByte = 16
 )
 
 // Unmarshal reads one document into *v.
@@ -28,20 +28,32 @@ const (
 // where the text allows; a fraction given for an integer is cut off. Into an any it decodes nil, bool, int64 (float64 when
 // it has a fraction or does not fit), string, []any and map[string]any.
 //
-// An empty document is an error. Errors of syntax, type and size are *Error; v must be a non-nil pointer.
-func Unmarshal(data []byte, v any) error { return UnmarshalNoting(data, v, nil) }
+// An empty document is an error, and so is one that would take more memory than Bound. Errors of
+// syntax, type and size are *Error; v must be a non-nil pointer.
+func Unmarshal(data []byte, v any) error {
+	return NewBudget(int64(Bound(len(data)))).Unmarshal(data, v)
+}
 
-// UnmarshalNoting is Unmarshal, but calls unknown for each member that it skips, with the names
+// UnmarshalTrusted is Unmarshal for a file or a server's reply, which can list all that a cluster
+// has. Its memory is bounded only by a multiple of its length.
+func UnmarshalTrusted(data []byte, v any) error { return UnmarshalNoting(data, v, nil) }
+
+// UnmarshalNoting is UnmarshalTrusted, but calls unknown for each member that it skips, with the names
 // that the member's object knows.
 func UnmarshalNoting(data []byte, v any, unknown func(name string, known []string)) error {
+	return NewBudget(trustedGrowth*int64(len(data))+slack).decode(data, v, unknown)
+}
+
+func (b *Budget) decode(data []byte, v any, unknown func(name string, known []string)) error {
 	target := reflect.ValueOf(v)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
 		return fmt.Errorf("json: cannot decode into %T: a bug in the calling code, which must pass a non-nil pointer",
 			v)
 	}
 	d := decoder{scanner: scanner{data: data}, unknown: unknown, limits: &limits{
-		memory:  growth*len(data) + slack,
-		refWork: refWorkPerByte*len(data) + refWorkSlack,
+		memory:    b,
+		refWork:   refWorkPerByte*len(data) + refWorkSlack,
+		countWork: countWorkPerByte * (len(data) + refWorkSlack),
 	}}
 	if err := d.value(target.Elem()); err != nil {
 		return err
@@ -49,13 +61,14 @@ func UnmarshalNoting(data []byte, v any, unknown func(name string, known []strin
 	if d.peek(); d.pos != len(data) {
 		return d.unexpected("the end of the document")
 	}
-	return nil
+	return d.charge(0) // A reference passes over its errors.
 }
 
 // limits is what is left to spend on a document.
 type limits struct {
-	memory  int // bytes
-	refWork int // bytes scanned for references
+	memory    *Budget
+	refWork   int // bytes scanned for references
+	countWork int // bytes scanned for the lengths of lists
 }
 
 type decoder struct {
@@ -87,7 +100,7 @@ func (d *decoder) value(v reflect.Value) error {
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		if err := d.charge(v.Type().Elem().Size()); err != nil {
+		if err := d.charge(int(v.Type().Elem().Size())); err != nil {
 			return err
 		}
 		v.Set(reflect.New(v.Type().Elem()))
@@ -117,6 +130,9 @@ func (d *decoder) hook(v reflect.Value) error {
 	if err != nil {
 		return err
 	}
+	if err := d.charge(len(raw)); err != nil {
+		return err
+	}
 	if err := v.Addr().Interface().(Unmarshaler).UnmarshalFastJSON(raw); err != nil {
 		return d.wrap("", err)
 	}
@@ -134,9 +150,9 @@ func (d *decoder) wrap(prefix string, err error) error {
 }
 
 // charge takes size bytes from what the document may allocate.
-func (d *decoder) charge(size uintptr) error {
-	if d.memory -= int(size); d.memory < 0 {
-		return d.fail("the document expands too much")
+func (d *decoder) charge(size int) error {
+	if err := d.memory.Charge(size); err != nil {
+		return d.fail("%v", err)
 	}
 	return nil
 }
@@ -211,10 +227,12 @@ func (d *decoder) object(v reflect.Value) error {
 
 func (d *decoder) mapping(v reflect.Value) error {
 	t := v.Type()
+	if err := d.charge(mapBytes); err != nil {
+		return err
+	}
 	v.Set(reflect.MakeMap(t))
-	const overhead = 16 // of a map's entry; a guess
 	return d.items('}', func() error {
-		if err := d.charge(t.Key().Size() + t.Elem().Size() + overhead); err != nil {
+		if err := d.charge(entryBytes(t, v.Len())); err != nil {
 			return err
 		}
 		key, elem := reflect.New(t.Key()).Elem(), reflect.New(t.Elem()).Elem()
@@ -246,7 +264,7 @@ func (d *decoder) mapKey(v reflect.Value) error {
 		inner := decoder{scanner: scanner{data: []byte(text)}, limits: d.limits, depth: d.depth, inReference: true}
 		err = inner.value(v)
 	} else {
-		err = setScalar(v, text)
+		err = d.set(v, text)
 	}
 	if err != nil {
 		d.pos = start
@@ -257,18 +275,38 @@ func (d *decoder) mapKey(v reflect.Value) error {
 
 func (d *decoder) list(v reflect.Value) error {
 	v.Set(reflect.MakeSlice(v.Type(), 0, 0))
-	size := v.Type().Elem().Size()
 	return d.items(']', func() error {
-		if err := d.charge(size); err != nil {
-			return err
-		}
 		n := v.Len()
-		v.Grow(1)
+		if n == v.Cap() {
+			if err := d.grow(v); err != nil {
+				return err
+			}
+		}
 		v.SetLen(n + 1)
-		elem := v.Index(n)
-		elem.SetZero()
-		return d.value(elem)
+		return d.value(v.Index(n))
 	})
+}
+
+// grow makes room in a full list for the element at the cursor. A long list gets room for all that
+// follow, so it is refused before the work on them begins.
+func (d *decoder) grow(v reflect.Value) error {
+	n := v.Len()
+	more := max(n, 1)
+	if n >= shortList {
+		ahead := d.scanner
+		more = max(ahead.countElements(), 1)
+		d.countWork -= ahead.pos - d.pos
+	}
+	if d.countWork < 0 {
+		return d.fail("long lists are nested too deeply")
+	}
+	if err := d.charge(more * int(v.Type().Elem().Size())); err != nil {
+		return err
+	}
+	grown := reflect.MakeSlice(v.Type(), n, n+more)
+	reflect.Copy(grown, v)
+	v.Set(grown)
+	return nil
 }
 
 // dynamic decodes a value whose type the document decides.
@@ -296,7 +334,8 @@ func (d *decoder) dynamic(v reflect.Value) error {
 		return err
 	}
 	v.Set(reflect.ValueOf(x))
-	return nil
+	text, _ := x.(string)
+	return d.charge(int(v.Elem().Type().Size()) + stringBytes(text))
 }
 
 // literal decodes an unquoted value into a bool, int64 or float64.
@@ -342,11 +381,21 @@ func (d *decoder) scalar(v reflect.Value) error {
 	if err != nil {
 		return err
 	}
-	if err := setScalar(v, text); err != nil {
+	if err := d.set(v, text); err != nil {
 		d.pos = start
 		return d.wrap("", err)
 	}
 	return nil
+}
+
+// set is setScalar, and charges a text that v keeps.
+func (d *decoder) set(v reflect.Value, text string) error {
+	if v.Kind() == reflect.String {
+		if err := d.charge(stringBytes(text)); err != nil {
+			return err
+		}
+	}
+	return setScalar(v, text)
 }
 
 // setScalar sets v to what text says, whether it was quoted or not.

@@ -296,7 +296,7 @@ func TestHostileDocumentsTakeBoundedWork(t *testing.T) {
 
 func TestReferencesScanALimitedAmount(t *testing.T) {
 	data := []byte(`{"list":[` + strings.Repeat(`{"$ref":"$.pointer"},`, 20_000) + `],"pointer":{"queueId":1}}`)
-	limits := limits{memory: 1 << 30, refWork: 3 * len(data)}
+	limits := limits{memory: NewBudget(1 << 30), countWork: 1 << 30, refWork: 3 * len(data)}
 	d := decoder{scanner: scanner{data: data}, limits: &limits}
 	var v sample
 	if err := d.value(reflect.ValueOf(&v).Elem()); err != nil {

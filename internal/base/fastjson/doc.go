@@ -9,7 +9,8 @@
 //	I1  The writer never emits a blank between tokens (Pretty breaks lines, but still puts none after a colon), because
 //	    some clients take bodies apart textually.
 //	I2  Members are sorted by name and map entries by key, so equal values have equal text.
-//	I3  The reader's recursion is limited by maxDepth, and what it allocates by a multiple of the input's length.
+//	I3  The reader's recursion is limited by maxDepth, and what it keeps by a Budget. For a request,
+//	    that is at most MaxDecoded, whatever its length.
 //	I4  The reader copies: nothing it returns aliases the input.
 //
 // Struct tags are `json:"name"` with the options

@@ -193,7 +193,7 @@ func hexUnit(text []byte) (rune, bool) {
 // skip moves behind the value at the cursor, whatever it holds. It checks brackets and strings only, and does not recurse:
 // a member nobody knows can neither break the document nor exhaust the stack.
 func (s *scanner) skip() error {
-	var open []byte // the closing bracket of each open one
+	open := make([]byte, 0, 8) // the closing bracket of each open one
 	for {
 		switch c := s.peek(); c {
 		case '"', '\'':
@@ -226,6 +226,18 @@ func (s *scanner) skip() error {
 			return nil
 		}
 	}
+}
+
+// countElements moves over the elements of a list from the cursor on, and returns their number. It
+// counts a malformed one, at which it stops.
+func (s *scanner) countElements() (n int) {
+	for s.separatorIn(']') {
+		n++
+		if s.skip() != nil {
+			break
+		}
+	}
+	return n
 }
 
 // raw returns the text of the value at the cursor. It aliases the document.

@@ -52,7 +52,23 @@ func DecodeJoined(data []byte) (string, error) {
 }
 
 // Read returns the text of a file. Its errors name the file.
-func Read(path string) ([]byte, error) { return ReadWith(os.ReadFile, path) }
+func Read(path string) ([]byte, error) { return ReadWith(readBounded, path) }
+
+// maxFileBytes bounds what Read takes, because a path can name a device or a pipe without an end.
+const maxFileBytes = 128 << 20
+
+func readBounded(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	if len(data) > maxFileBytes {
+		return nil, fmt.Errorf("%s: the file is larger than %d MiB", path, maxFileBytes>>20)
+	}
+	return data, err
+}
 
 // ReadWith is Read for another file system than the machine's.
 func ReadWith(readFile func(path string) ([]byte, error), path string) ([]byte, error) {

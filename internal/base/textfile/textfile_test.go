@@ -24,6 +24,12 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestReadRefusesAFileWithoutEnd(t *testing.T) {
+	if _, err := Read("/dev/zero"); err == nil || !strings.Contains(err.Error(), "larger than 128 MiB") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add("a中😀\r\n")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -98,7 +98,7 @@ func (l *Losses) addTopicFile(f *Feature, fsys vfs.FS, root string) {
 		var file struct {
 			Topics map[string]struct{} `json:"topicMetadataTable"`
 		}
-		if err != nil || fastjson.Unmarshal(data, &file) != nil || len(file.Topics) == 0 {
+		if err != nil || fastjson.UnmarshalTrusted(data, &file) != nil || len(file.Topics) == 0 {
 			l.add(f, "file %s", name)
 		}
 		for topic := range file.Topics {

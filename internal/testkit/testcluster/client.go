@@ -158,7 +158,7 @@ func (c Client) GetWithStatus(addr, path string) (status int, page string) {
 // Body decodes the JSON of a reply.
 func Body[T any](t testing.TB, r *remoting.Reply) (value T) {
 	t.Helper()
-	check.NoError(t, fastjson.Unmarshal(r.Body, &value))
+	check.NoError(t, fastjson.UnmarshalTrusted(r.Body, &value))
 	return value
 }
 

@@ -182,7 +182,7 @@ func (d *directory) add(l listing) (err error) {
 	var users []body.UserInfo
 	var acls []body.AclInfo
 	for i, target := range []any{&users, &acls} {
-		if l[i] != "" && fastjson.Unmarshal([]byte(l[i]), target) != nil {
+		if l[i] != "" && fastjson.UnmarshalTrusted([]byte(l[i]), target) != nil {
 			return errors.New("a broker's list of users or rules is malformed")
 		}
 	}

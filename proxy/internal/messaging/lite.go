@@ -223,7 +223,7 @@ func (s *Service) liteTopicsOn(c *call, broker string, p *popRequest) ([]string,
 		return nil, err
 	}
 	var known body.GetLiteClientInfoResponseBody
-	if err := fastjson.Unmarshal(reply.Body, &known); err != nil {
+	if err := fastjson.UnmarshalTrusted(reply.Body, &known); err != nil {
 		return nil, err
 	}
 	names := []string{}

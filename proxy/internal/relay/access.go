@@ -78,12 +78,17 @@ func (e *exchange) authorize(cmd *remoting.Command, caller auth.Caller) error {
 	g := e.relay.Guard
 	needs := auth.NeedsOf(e.request.Code)
 	e.request.Caller = &upstream.Caller{Addr: e.caller.Addr, Identity: &caller, Signs: true}
-	return g.AuthorizeRequest(&caller, needs, cmd, g.ClusterName, func(res auth.Resource, actions auth.Action) error {
+	granted := func(res auth.Resource, actions auth.Action) error {
 		if needs.Lasting {
 			e.watch.Add(g.Checker, &caller, res, actions)
 		}
 		return nil
-	})
+	}
+	check := func() error { return g.AuthorizeRequest(&caller, needs, cmd, g.ClusterName, granted) }
+	if needs.More == nil {
+		return check()
+	}
+	return e.relay.Cluster.WhileDecoding(&e.request, check)
 }
 
 // filterEvents withholds transaction checks, which contain the message, from other tenants.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -107,8 +108,15 @@ func (e *exchange) broker(ctx context.Context) (string, error) {
 	rc := e.request.Code
 	cluster := e.relay.Cluster
 	if rc == code.LockBatchMQ || rc == code.UnlockBatchMQ || rc == code.BatchAckMessage {
-		if err := fastjson.Unmarshal(e.request.Body, &named); err != nil {
-			return "", code.New(code.InvalidParameter, "the body of the request is malformed: %v", err)
+		err := cluster.WhileDecoding(&e.request, func() error {
+			if err := fastjson.Unmarshal(e.request.Body, &named); err != nil {
+				return code.New(code.InvalidParameter, "the body of the request is malformed: %v", err)
+			}
+			named.Queues = slices.Clone(named.Queues[:min(len(named.Queues), 1)]) // The others are not kept.
+			return nil
+		})
+		if err != nil {
+			return "", err
 		}
 		if len(named.Queues) > 0 {
 			named.BrokerName = named.Queues[0].BrokerName
@@ -167,18 +175,15 @@ func (e *exchange) heartbeat() {
 }
 
 func (e *exchange) register() {
-	var data body.HeartbeatData
-	if err := fastjson.Unmarshal(e.request.Body, &data); err != nil {
-		e.conclude(nil, code.New(code.SystemError, "the body of the heartbeat is malformed: %v", err))
-		return
-	}
 	var topics []string
-	for _, consumer := range data.ConsumerDataSet {
-		for _, sub := range consumer.SubscriptionDataSet {
-			topics = append(topics, sub.Topic)
-		}
+	err := e.relay.Cluster.WhileDecoding(&e.request, func() (err error) {
+		topics, err = subscribedTopics(e.request.Body)
+		return err
+	})
+	if err == nil {
+		err = e.reserveLink()
 	}
-	if err := e.reserveLink(); err != nil {
+	if err != nil {
 		e.conclude(nil, err)
 		return
 	}
@@ -189,6 +194,21 @@ func (e *exchange) register() {
 		brokers := append(e.relay.Cluster.BrokersOf(ctx, topics...), e.relay.Cluster.Brokers()...)
 		e.conclude(nil, e.link.Broadcast(brokers, e.request, holdTimeout))
 	})
+}
+
+// subscribedTopics returns each topic of a heartbeat once.
+func subscribedTopics(heartbeat []byte) ([]string, error) {
+	var data body.HeartbeatData
+	if err := fastjson.Unmarshal(heartbeat, &data); err != nil {
+		return nil, code.New(code.SystemError, "the body of the heartbeat is malformed: %v", err)
+	}
+	topics := map[string]bool{}
+	for _, consumer := range data.ConsumerDataSet {
+		for _, sub := range consumer.SubscriptionDataSet {
+			topics[sub.Topic] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(topics)), nil
 }
 
 func (e *exchange) unregister() {

@@ -95,6 +95,8 @@ type Cluster struct {
 	MasterChanges, Held atomic.Int64
 	// ClientLinks counts the connections to brokers that single clients need. See Link.Reserve.
 	ClientLinks limits.Budget
+	// decoding bounds the decoded bodies of clients' requests. See WhileDecoding.
+	decoding *remoting.Decoding
 
 	// pool holds Shared and further links like it. See LinkOf.
 	pool []*Link
@@ -117,6 +119,7 @@ type Cluster struct {
 func New(cfg Config) *Cluster {
 	c := &Cluster{
 		ClientLinks: limits.NewBudget(limits.ClientLinkKind, limits.NoCeiling, cfg.Refusals),
+		decoding:    remoting.NewDecoding(cfg.Refusals),
 		cfg:         cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{},
 	}
 	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Access.Own().Sign(h, data) })

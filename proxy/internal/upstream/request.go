@@ -54,6 +54,12 @@ func (req *Request) NoteAttempt(reply *remoting.Reply, err error) {
 	}
 }
 
+// WhileDecoding calls work, which decodes the body of a client's request, once there is memory for
+// that. Only a body that is too large for a connection's reader waits.
+func (c *Cluster) WhileDecoding(req *Request, work func() error) error {
+	return c.decoding.Run(req.Caller.owner(), len(req.Body), len(req.Body) > limits.MaxInlineBody, work)
+}
+
 // HasCode reports whether err is a server's refusal with one of the given codes.
 func HasCode(err error, list ...code.Response) bool {
 	refusal, ok := errors.AsType[*code.Error](err)
@@ -66,5 +72,5 @@ func decode[T any](reply *remoting.Reply, err error) (*T, error) {
 		return nil, err
 	}
 	value := new(T)
-	return value, fastjson.Unmarshal(reply.Body, value)
+	return value, fastjson.UnmarshalTrusted(reply.Body, value)
 }

@@ -92,7 +92,11 @@ func (c *Cluster) authorize(caller *auth.Caller, req Request, h header.Appender,
 				return err
 			}
 		}
-		return c.cfg.Access.AuthorizeRequest(caller, needs, cmd, c.cfg.ClusterName, nil)
+		check := func() error { return c.cfg.Access.AuthorizeRequest(caller, needs, cmd, c.cfg.ClusterName, nil) }
+		if needs.More == nil {
+			return check()
+		}
+		return c.WhileDecoding(&req, check)
 	})
 }
 

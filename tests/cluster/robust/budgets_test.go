@@ -137,12 +137,13 @@ func (p *process) untilRefused(name limits.Name, use func(i int) error) {
 }
 
 // startCapped starts a broker with 512 MiB and the users a and b, and returns the administrator's client.
-func startCapped(t *testing.T, files int) (*process, testcluster.Client) {
+func startCapped(t *testing.T, files int, env ...string) (*process, testcluster.Client) {
 	p := newProcess(t, files, testcluster.Keys{
 		"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"initAuthenticationUser": `{"username":"root","password":"pw"}`,
 	})
 	p.dataKiB = cappedKiB
+	p.server.Env = append(p.server.Env, env...)
 	root := p.start().As("root", "pw")
 	for _, team := range []string{"a", "b"} {
 		root.OK(p.addr(), code.AuthCreateUser, fields{"username", team}, []byte(`{"password":"pw"}`))

@@ -113,6 +113,7 @@ func shorten(q *request, recurs func(*request) bool) *request {
 	// A change of a part does not move the parts before it.
 	for i := len(q.parts()) - 1; i >= 0; i-- {
 		try(func(q *request) { q.parts()[i].length, q.parts()[i].repeats = 0, 0 })
+		try(func(q *request) { q.parts()[i].empties = 0 })
 		if !q.parts()[i].hasLooseItems() {
 			continue
 		}

@@ -50,6 +50,7 @@ func (d *drawer) deviate(r *request) {
 	if d.change(r); r.size() > mostBytes {
 		for _, v := range r.parts() {
 			v.repeats = 0
+			v.empties = 0
 		}
 	}
 }
@@ -96,8 +97,13 @@ func (d *drawer) part(r *request, fits func(*value) bool) *value {
 
 func (d *drawer) lengthenList(r *request) {
 	v := d.part(r, func(v *value) bool { return v.form == asList || v.form == asBatch })
-	isSmall := !slices.ContainsFunc(r.parts(), func(v *value) bool { return v.length > 1024 || v.repeats > 0 })
-	if v != nil && isSmall {
+	isLarge := func(v *value) bool { return v.length > 1024 || v.repeats > 0 || v.empties > 0 }
+	isSmall := !slices.ContainsFunc(r.parts(), isLarge)
+	switch {
+	case v == nil || !isSmall:
+	case v.form == asList && d.oneIn(4):
+		v.empties = pick(d, 1, 33, 1000, 10_001)
+	default:
 		v.repeats = pick(d, 1, 1, 31, 31, 32, 1024)
 	}
 }

@@ -6,7 +6,7 @@
 //
 // The requests, their fields and their bodies come from the servers' own tables and from gRPC's reflection, so a
 // new request needs no line here. Each begins as one that an ordinary client could send, and then gets up to
-// three deviations.
+// three deviations. After them, each list of each body is filled with empty things, up to the size of a frame.
 //
 // # The judges
 //

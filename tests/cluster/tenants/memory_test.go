@@ -5,16 +5,22 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 const (
-	// largestScrape bounds the metrics of a host beside those of its topics, and longestSeries one of their lines.
+	// largestScrape bounds the series of a host that name no topic and no consumer group, which grow
+	// with the pairs of a request and a result. longestSeries bounds one line.
 	largestScrape = 8 << 20
 	longestSeries = 2 << 10
+	// The other series may take seriesOfName for each name that exists, and seriesOfPairs for the
+	// topics that the consumer groups read.
+	seriesOfName, seriesOfPairs = 4 << 10, 6 << 20
 	// labelMark is in the new texts of a flood that name no topic and no consumer group, and so must be no labels.
 	labelMark = "Zq_"
 )
@@ -103,30 +109,54 @@ func (c *cluster) measureAtRest(host, part string) (heap, error) {
 	return h, err
 }
 
-// chargeOfTopics returns the bytes that a host's broker has charged for topics and consumer groups. Each that exists
-// has its series, so a scrape may grow by as much.
-func chargeOfTopics(page string) int {
+// chargedEntries returns the most topics and consumer groups that a host's broker can have, by its charges.
+func chargedEntries(page string) int {
 	for line := range strings.Lines(page) {
 		if strings.Contains(line, `limit="topics_and_groups"`) {
 			if bytes := sumOf(line, "rocketmq_go_memory_used_bytes", ""); bytes > 0 {
-				return int(bytes)
+				return int(int64(bytes) / limits.EntryKind.Cost)
 			}
 		}
 	}
 	return 0
 }
 
+var nameLabel = regexp.MustCompile(`[{,](?:topic|consumer_group)="[^"]+"`)
+
+// checkScrape returns what is too large in a scrape, or "".
+func checkScrape(page string) string {
+	names := map[string]bool{}
+	named := 0
+	for line := range strings.Lines(page) {
+		if len(line) > longestSeries {
+			return "it has the line " + abbreviate(line)
+		}
+		labels := nameLabel.FindAllString(line, -1)
+		for _, label := range labels {
+			names[label[1:]] = true
+		}
+		if labels != nil {
+			named += len(line)
+		}
+	}
+	existing := min(len(names), chargedEntries(page))
+	if len(page)-named > largestScrape || named > seriesOfPairs+existing*seriesOfName {
+		return fmt.Sprintf("it has %d bytes, and %d of them for %d topics and groups", len(page), named, existing)
+	}
+	return ""
+}
+
 func (r *run) judgeMemory(q *request, part string, h heap) (isSound bool) {
 	page := h.scrape
-	longest := slices.MaxFunc(strings.Split(page, "\n"), func(a, b string) int { return len(a) - len(b) })
+	excess := checkScrape(page)
 	f := &finding{judge: memory, request: q}
 	switch {
 	case h.excess() > h.margin():
 		f.what = fmt.Sprintf("a %s keeps more of %s than it charges", part, q.kind.name)
 		f.detail = "it has " + h.String()
-	case len(page) > largestScrape+chargeOfTopics(page) || len(longest) > longestSeries:
+	case excess != "":
 		f.what = "a scrape is too large"
-		f.detail = fmt.Sprintf("it has %d bytes, and the line %s", len(page), abbreviate(longest))
+		f.detail = excess
 	case strings.Contains(page, labelMark):
 		start := strings.LastIndexByte(page[:strings.Index(page, labelMark)], '\n') + 1
 		f.what, f.detail = "a client's text has become a label", fmt.Sprintf("%.400q", page[start:])

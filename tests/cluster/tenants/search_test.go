@@ -20,6 +20,7 @@ var (
 	seedFlag     = flag.Int("seed", 1, "the seed of the requests")
 	requestsFlag = flag.Int("requests", 16_000, "the number of requests to draw")
 	floodsFlag   = flag.Int("floods", 2, "the number of requests that are repeated with new names")
+	listsFlag    = flag.Int("lists", 2, "the most lists of requests that are filled with empty things")
 	allFlag      = flag.Bool("all", false, "go on after a finding, and list the distinct ones")
 	releasedFlag = flag.Bool("released", false, "give every cluster the settings of 0.7.0, not only each third one")
 )
@@ -50,6 +51,8 @@ type search struct {
 	drawn, repeated atomic.Int64
 	// flooded counts the floods, and nextFloodKind is an index of their kinds.
 	flooded, nextFloodKind int
+	// filled counts the requests of longLists that have been sent.
+	filled int
 }
 
 func TestOneTeamCannotReachOrHarmAnother(t *testing.T) {
@@ -69,9 +72,9 @@ func TestOneTeamCannotReachOrHarmAnother(t *testing.T) {
 			break
 		}
 	}
-	t.Logf("seed %d: %d drawn requests, and %d more in %d floods, in %v; %d findings",
-		*seedFlag, s.drawn.Load(), s.repeated.Load(), s.flooded, time.Since(s.began).Round(time.Second),
-		len(s.findings.all))
+	t.Logf("seed %d: %d drawn requests, and %d more in %d floods and %d long lists, in %v; %d findings",
+		*seedFlag, s.drawn.Load(), s.repeated.Load(), s.flooded, s.filled,
+		time.Since(s.began).Round(time.Second), len(s.findings.all))
 	s.coverage.report(t)
 }
 
@@ -141,6 +144,12 @@ func (r *run) play() {
 		r.cluster.restoreFirstTeam()
 	}
 	r.t.Logf("%d requests have been drawn after %v", r.drawn.Load(), time.Since(r.began).Round(time.Second))
+	for lists := r.longLists(); r.filled < min(len(lists), *listsFlag); {
+		r.filled++
+		if r.judge(r.sendLongList(lists[r.filled-1])); r.isOver() {
+			return
+		}
+	}
 	// Floods come last, because they use up the first team's limits.
 	for int64(r.flooded*max(*requestsFlag, 1)) < int64(*floodsFlag)*max(r.drawn.Load(), 1) && r.flooded < *floodsFlag {
 		r.flooded++

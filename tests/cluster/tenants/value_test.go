@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"strconv"
@@ -52,6 +53,8 @@ type value struct {
 	isMarked bool
 	// repeats is the number of further times that the items of a list or a batch are written.
 	repeats int
+	// empties is the number of empty things that follow the items of a list.
+	empties int
 }
 
 // serials numbers the texts that must be new.
@@ -104,6 +107,7 @@ func (v *value) appendJSON(dst []byte) []byte {
 		for item := range v.written() {
 			dst = append(item.appendJSON(dst), ',')
 		}
+		dst = append(dst, strings.Repeat(v.fields[0].emptyJSON()+",", v.empties)...)
 		return closeJSON(dst, ']')
 	case asObject:
 		dst = append(dst, '{')
@@ -120,6 +124,19 @@ func (v *value) appendJSON(dst []byte) []byte {
 		return closeJSON(dst, '}')
 	}
 	return appendQuoted(dst, v.flat())
+}
+
+// emptyJSON returns the shortest value of a shape.
+func (s *shape) emptyJSON() string {
+	switch s.form {
+	case asObject, asTable:
+		return "{}"
+	case asList:
+		return "[]"
+	case asText:
+		return `""`
+	}
+	return "0"
 }
 
 // closeJSON ends a list or an object, and removes the comma after its last item.
@@ -150,6 +167,9 @@ func (v *value) appendProto(dst []byte) []byte {
 		switch item.form {
 		case asList:
 			dst = item.appendProto(dst)
+			if item.empties > 0 {
+				dst = append(dst, bytes.Repeat(appendProtoBytes(nil, item.fields[0].tag, nil), item.empties)...)
+			}
 		case asObject:
 			dst = appendProtoBytes(dst, item.tag, item.appendProto(nil))
 		case asTime:
@@ -187,14 +207,14 @@ func (v *value) parts() []*value {
 }
 
 // size estimates the number of bytes. A nil value has none.
-func (v *value) size() (bytes int) {
+func (v *value) size() (n int) {
 	if v == nil {
 		return 0
 	}
 	for _, item := range v.items {
-		bytes += item.size()
+		n += item.size()
 	}
-	return len(v.name) + max(len(v.text), v.length) + bytes*(v.repeats+1)
+	return len(v.name) + max(len(v.text), v.length) + n*(v.repeats+1) + len("{},")*v.empties
 }
 
 // hasLooseItems reports whether the value has items, and they do not come in pairs.
@@ -229,7 +249,7 @@ func (v *value) String() string {
 	for _, item := range v.items[:min(len(v.items), mostItems)] {
 		words = append(words, strings.Trim(abbreviate(item.name), `"`)+"="+item.String())
 	}
-	if count := len(v.items) * (v.repeats + 1); count > len(words) {
+	if count := len(v.items)*(v.repeats+1) + v.empties; count > len(words) {
 		words = append(words, fmt.Sprintf("(%d in all)", count))
 	}
 	return "{" + strings.Join(words, " ") + "}"

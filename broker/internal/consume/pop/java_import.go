@@ -138,7 +138,7 @@ func readOrders(s *store.Store) (javaOrders, error) {
 			data, err = textfile.Decode(data)
 		}
 		if err == nil {
-			err = fastjson.Unmarshal(data, &orders)
+			err = fastjson.UnmarshalTrusted(data, &orders)
 		}
 		if err == nil {
 			return orders, nil

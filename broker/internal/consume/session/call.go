@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -97,11 +98,13 @@ func (r *Registry) CollectOffsets(group, topic, clientID string, done func(Clien
 	var mu sync.Mutex
 	offsets := ClientOffsets{}
 	remaining := len(members)
+	var releases []func()
 	for _, m := range members {
 		r.Call(m.Session, event, statusTimeout, func(reply *brokerapi.EventReply, err error) {
 			var status body.GetConsumerStatusBody
+			release := func() {}
 			if err == nil {
-				err = decodeReply(reply, &status)
+				release, err = r.DecodeReply(m.owner, reply, &status)
 			}
 			if err != nil {
 				r.deps.Log.Warn("a consumer did not report its offsets, and is left out of the consumer status",
@@ -111,22 +114,34 @@ func (r *Registry) CollectOffsets(group, topic, clientID string, done func(Clien
 			if status.MessageQueueTable != nil {
 				offsets[m.ClientID] = status.MessageQueueTable
 			}
+			releases = append(releases, release)
 			remaining--
 			last := remaining == 0
 			mu.Unlock()
 			if last {
 				done(offsets)
+				for _, release := range releases {
+					release()
+				}
 			}
 		})
 	}
 	return nil
 }
 
-func decodeReply(reply *brokerapi.EventReply, v any) error {
+var errTooManyReplies = code.New(code.SystemBusy, "too many large replies of clients are in memory")
+
+// DecodeReply reads the JSON body of a client's reply into v, if the client's owner has the memory
+// for it. The caller calls release once it has dropped v, also after an error.
+func (r *Registry) DecodeReply(o limits.Owner, reply *brokerapi.EventReply, v any) (release func(), _ error) {
 	if err := reply.Err(); err != nil {
-		return err
+		return func() {}, err
 	}
-	return fastjson.Unmarshal(reply.Body, v)
+	bytes := fastjson.Bound(len(reply.Body)) - fastjson.Bound(0) // Thousands of members may answer.
+	if !r.replies.Take(o, bytes) {
+		return func() {}, errTooManyReplies
+	}
+	return func() { r.replies.Release(o, bytes) }, fastjson.Unmarshal(reply.Body, v)
 }
 
 // callLimiter caps the outstanding broker-to-client calls per session.

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
@@ -54,6 +55,7 @@ type Registry struct {
 	filters      filter.Cache
 	recent       recentFilters
 	calls        callLimiter
+	replies      limits.Budget    // the memory of the replies that DecodeReply has read
 	wake         lifecycle.Signal // signals that changed is not empty
 
 	presences decodedNotes
@@ -195,6 +197,7 @@ func (g *Group) Subscription(topic string) *Subscription {
 func New(deps Deps) *Registry {
 	return &Registry{
 		bytes:         limits.Holdings{Memory: deps.Refusals.Open(limits.MembershipKind)},
+		replies:       limits.Budget{Name: limits.RequestBytes, Limit: fastjson.MaxDecoded, Refusals: deps.Refusals},
 		deps:          deps,
 		began:         deps.Clock.Now(),
 		brokenAt:      map[string]time.Time{},

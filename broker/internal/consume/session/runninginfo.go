@@ -93,11 +93,15 @@ func (r *Registry) askRunningInfo(
 		Header: &header.GetConsumerRunningInfoRequest{ConsumerGroup: g.name, ClientID: m.ClientID},
 	}
 	r.CallUnlimited(m.Session, event, statusTimeout, func(reply *brokerapi.EventReply, err error) {
-		if err == nil {
-			r.silences.end(id)
+		if err != nil {
+			done(nil)
+			return
 		}
+		r.silences.end(id)
 		var info body.ConsumerRunningInfo
-		if err != nil || decodeReply(reply, &info) != nil {
+		release, err := r.DecodeReply(m.owner, reply, &info)
+		defer release()
+		if err != nil {
 			done(nil)
 			return
 		}

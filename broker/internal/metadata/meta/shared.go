@@ -239,7 +239,7 @@ func decodeGroup(name string, head definition.Entry) (*body.SubscriptionGroupCon
 		return &g, nil
 	}
 	var defined body.SubscriptionGroupConfig
-	if err := fastjson.Unmarshal([]byte(head.Value), &defined); err != nil {
+	if err := fastjson.UnmarshalTrusted([]byte(head.Value), &defined); err != nil {
 		return &g, err
 	}
 	if defined.GroupName != name {

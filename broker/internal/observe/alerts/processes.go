@@ -2,7 +2,6 @@ package alerts
 
 import (
 	"cmp"
-	"encoding/json"
 	"net"
 	"slices"
 	"strconv"
@@ -84,7 +83,7 @@ func (m *Processes) PutMirror(body []byte) error {
 			len(body), adminext.MaxMirrorReportSize)
 	}
 	var r adminext.ProcessReport
-	if err := json.Unmarshal(body, &r); err != nil {
+	if err := fastjson.UnmarshalStandard(body, &r); err != nil {
 		return code.New(code.InvalidParameter, "the report is malformed: %v", err)
 	}
 	if r.Instance == "" {

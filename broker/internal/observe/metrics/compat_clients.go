@@ -1,14 +1,13 @@
 package metrics
 
 import (
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
-	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -113,7 +112,7 @@ func requestReports(sessions *session.Registry, tables *state.Tables, reports []
 			}
 			return
 		}
-		topics := decodeReport(reply, sessions.Group(r.group), tables)
+		topics := decodeReport(sessions, reply, sessions.Group(r.group), tables)
 		r.topics.Store(&topics)
 		requestReports(sessions, tables, reports[1:])
 	})
@@ -121,17 +120,21 @@ func requestReports(sessions *session.Registry, tables *state.Tables, reports []
 
 // decodeReport keeps only the subscribed topics that exist, because they become labels.
 func decodeReport(
-	reply *brokerapi.EventReply, group *session.Group, tables *state.Tables,
+	sessions *session.Registry, reply *brokerapi.EventReply, group *session.Group, tables *state.Tables,
 ) map[string]body.ConsumeStatus {
 	var info struct {
 		StatusTable map[string]body.ConsumeStatus `json:"statusTable"`
 	}
-	if reply.Err() != nil || fastjson.Unmarshal(reply.Body, &info) != nil {
+	release, err := sessions.DecodeReply(limits.Owner{}, reply, &info)
+	defer release()
+	if err != nil {
 		return nil
 	}
-	maps.DeleteFunc(info.StatusTable, func(topic string, _ body.ConsumeStatus) bool {
-		_, exists := tables.Topic(topic)
-		return !exists || group.Subscription(topic) == nil
-	})
-	return info.StatusTable
+	kept := map[string]body.ConsumeStatus{} // The decoded map would keep its size.
+	for topic, status := range info.StatusTable {
+		if _, exists := tables.Topic(topic); exists && group.Subscription(topic) != nil {
+			kept[topic] = status
+		}
+	}
+	return kept
 }

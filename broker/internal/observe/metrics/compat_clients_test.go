@@ -26,6 +26,6 @@ func TestAClientsReportLabelsOnlyTopicsThatExist(t *testing.T) {
 		ClientID: "c", ConsumerDataSet: []body.ConsumerData{{GroupName: "G", SubscriptionDataSet: subscriptions}},
 	}))
 	reply := &brokerapi.EventReply{Body: []byte(`{"statusTable":{"T":{},"invented":{}}}`)}
-	topics := decodeReport(reply, sessions.Group("G"), b.Store.State)
+	topics := decodeReport(sessions, reply, sessions.Group("G"), b.Store.State)
 	brokertest.Prints(t, "[T]", slices.Sorted(maps.Keys(topics)))
 }

@@ -108,7 +108,7 @@ func (m *master) getJSON(ctx context.Context, rc code.Request, h header.Appender
 	if err != nil {
 		return err
 	}
-	return fastjson.Unmarshal(data, v)
+	return fastjson.UnmarshalTrusted(data, v)
 }
 
 // extent returns the bounds of the master's log, or nil if the master is Castor.
