@@ -181,7 +181,7 @@ func startTimers(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
 		State: b.derived.timers, Replication: b.ha, Delivered: b.countDelayed, Refusals: b.refusals,
 		ForeignUntilMs: (&retire.Namesake{Config: b.discovery.Config, Transport: b.client}).TimersUntilMs,
-		Removals:       b.store.Removals, Orphans: b.orphans,
+		Removals:       b.store.Removals, Orphans: b.orphans, Owners: b.owners,
 	})
 	return kind.Service{
 		Master: b.timers, Mover: b.timers, Owes: b.timers.Owes, HandOver: b.timers.HandOver,

@@ -208,73 +208,70 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 		h.ReconsumeTimes = header.Some[int32](99)
 		p.ok(code.SendMessage, h, "x")
 	}
-	enforced := map[string]string{"enforceMessageOwners": "true"}
 	for name, c := range map[string]struct {
-		keys map[string]string
 		act  func(neighbors)
 		want string
 	}{
-		"sent after its last attempt": {enforced, func(n neighbors) { lastAttempt(n.other) }, claimed},
-		"without the setting":         {nil, func(n neighbors) { lastAttempt(n.other) }, "led_ger false"},
-		"of an administrator":         {enforced, func(n neighbors) { lastAttempt(n.root) }, "led_ger false"},
-		"sent straight to the queue": {enforced, func(n neighbors) {
+		"sent after its last attempt": {func(n neighbors) { lastAttempt(n.other) }, claimed},
+		"of an administrator":         {func(n neighbors) { lastAttempt(n.root) }, "led_ger false"},
+		"sent straight to the queue": {func(n neighbors) {
 			n.other.send(letters, 0, "x", origin...)
 		}, claimed},
-		"sent in a batch": {enforced, func(n neighbors) {
+		"sent in a batch": {func(n neighbors) {
 			h := sendToQueueZero(letters)
 			h.Batch = header.Some(true)
 			batch := message.AppendBatchItem(nil, 0, []byte("x"), []byte(propText(origin[:2]...)))
 			n.other.ok(code.SendMessage, h, string(batch))
 		}, claimed},
-		"sent as a retry and handed back": {enforced, func(n neighbors) {
+		"sent as a retry and handed back": {func(n neighbors) {
 			n.other.send(own, 0, "x", origin[:2]...)
 			giveUp(n, own)
 		}, claimed},
-		"sent to a topic for POP retries": {enforced, func(n neighbors) {
+		"sent to a topic for POP retries": {func(n neighbors) {
 			check.NoError(n.t, n.meta.EnsureQueues(own+"+led_ger", 1))
 			n.root.setRule("other", "Allow", "Sub", "Topic:led_ger")
 			n.other.send(own+"+led_ger", 0, "x")
 			giveUp(n, own+"+led_ger")
 		}, claimed},
-		"moved for pops, and retried": {enforced, func(n neighbors) {
+		"moved for pops, and retried": {func(n neighbors) {
 			n.root.setRule("other", "Allow", "Sub", "Topic:led_ger")
 			n.other.send(own, 0, "x", origin[:2]...)
 			n.until("the pop of the copy", func() bool { return n.other.popped(group, "led_ger") == "x" })
 			n.until("its retry", func() bool { return len(n.all(own+"+led_ger", 0)) == 2 })
 			n.other.ok(code.ConsumerSendMsgBack, handBack(group, &n.all(own+"+led_ger", 0)[1], -1), nil)
 		}, claimed},
-		"resent without an origin, and moved for pops": {enforced, func(n neighbors) {
+		"resent without an origin, and moved for pops": {func(n neighbors) {
 			n.root.setRule("other", "Allow", "Sub", "Topic:led_ger")
 			n.root.send(own, 0, "x")
 			n.until("the pop of the copy", func() bool { return n.other.popped(group, "led_ger") == "x" })
 			giveUp(n, own+"+led_ger")
 		}, claimed},
-		"without an origin, in a topic whose name suggests one": {enforced, func(n neighbors) {
+		"without an origin, in a topic whose name suggests one": {func(n neighbors) {
 			n.createGroup(group + "_led_ger")
 			n.root.send(own+"_led_ger", 0, "x")
 			giveUp(n, own+"_led_ger")
 		}, claimed},
-		"of another group, whose POP retry topic suggests another origin": {enforced, func(n neighbors) {
+		"of another group, whose POP retry topic suggests another origin": {func(n neighbors) {
 			n.other.send("ger", 0, "x")
 			n.other.popped(group+"_led", "ger")
 			giveUp(n, own+"_led_ger")
 		}, proven},
-		"handed back from its topic": {enforced, func(n neighbors) {
+		"handed back from its topic": {func(n neighbors) {
 			n.other.send("ger", 0, "x", origin...)
 			giveUp(n, "ger")
 		}, proven},
-		"handed back twice": {enforced, func(n neighbors) {
+		"handed back twice": {func(n neighbors) {
 			n.other.send("ger", 0, "x", origin...)
 			n.other.ok(code.ConsumerSendMsgBack, handBack(group, n.awaitFirst("ger"), 1), nil)
 			giveUp(n, own)
 		}, proven},
-		"popped with a producer's claim": {enforced, func(n neighbors) {
+		"popped with a producer's claim": {func(n neighbors) {
 			n.other.send("ger", 0, "x", origin...)
 			n.other.popped(group, "ger")
 			giveUp(n, own+"_ger")
 		}, proven},
 	} {
-		withNeighbors(t, name, c.keys, func(n neighbors) {
+		withNeighbors(t, name, nil, func(n neighbors) {
 			n.createGroup(group)
 			c.act(n)
 			owner := rocketmq.OwnerOf(letters, n.awaitFirst(letters).Properties(), "")
@@ -290,7 +287,7 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 		"for retries":     {own, slices.Clone(filler)},
 		"with a timer":    {own + "+led_ger", slices.Concat(filler, []string{message.PropTimerDelayMs, "2000"})},
 	} {
-		withNeighbors(t, "or it is not stored: "+name, enforced, func(n neighbors) {
+		withNeighbors(t, "or it is not stored: "+name, nil, func(n neighbors) {
 			check.NoError(n.t, n.meta.EnsureQueues(send.topic, 1))
 			h := sendToQueueZero(send.topic)
 			// The longest properties that are accepted must have left room for the marks.
@@ -307,8 +304,7 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 }
 
 func TestAMessageWithoutRoomForItsGroupIsStillRetried(t *testing.T) {
-	enforced := map[string]string{"enforceMessageOwners": "true"}
-	withNeighbors(t, "of a group that shares no name", enforced, func(n neighbors) {
+	withNeighbors(t, "of a group that shares no name", nil, func(n neighbors) {
 		n.root.setRule("books", "Allow", "All", "Group:order_service")
 		h := sendToQueueZero("led_ger")
 		h.Properties = propText(message.PropUniqueKey, "A1", "f", strings.Repeat("x", message.MaxProperties-25))
@@ -323,7 +319,7 @@ func TestAMessageWithoutRoomForItsGroupIsStillRetried(t *testing.T) {
 }
 
 func TestTheRetryTopicsOfPopsAreChargedToTheirUser(t *testing.T) {
-	withNeighbors(t, "of many groups and topics", nil, func(n neighbors) {
+	popAll := func(n neighbors) {
 		const names = 12
 		n.meta.MaxEntries = 200
 		n.root.setRule("other", "Allow", "All", "Topic:o*")
@@ -336,6 +332,16 @@ func TestTheRetryTopicsOfPopsAreChargedToTheirUser(t *testing.T) {
 		for i := range names * names {
 			n.other.popped(fmt.Sprint("tally_", i/names), fmt.Sprint("o", i%names))
 		}
+	}
+	withNeighbors(t, "by a master from which nobody has popped", nil, func(n neighbors) {
+		popAll(n)
+		n.prepare = func(b *Broker) { b.meta.MaxEntries = 200 }
+		n.restartAsMaster()
+		time.Sleep(30 * time.Second)
+		n.login("books").ok(code.UpdateAndCreateTopic, newTopic("new", 1), nil)
+	})
+	withNeighbors(t, "of many groups and topics", nil, func(n neighbors) {
+		popAll(n)
 		time.Sleep(30 * time.Second)
 		n.books.ok(code.UpdateAndCreateTopic, newTopic("new", 1), nil)
 		n.retrySalary()

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -21,11 +20,11 @@ type rivals struct {
 	commit            *header.EndTransactionRequest
 }
 
-func withRivals(t *testing.T, name string, enforced bool, test func(rivals)) {
+func withRivals(t *testing.T, name string, test func(rivals)) {
 	t.Run(name, func(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T) {
 			s, _ := startLimited(t, limitCase{keys: map[string]string{
-				"enforceMessageOwners": fmt.Sprint(enforced), "transactionTimeOut": "1000",
+				"recallMessageEnable": "true", "transactionTimeOut": "1000",
 				"transactionCheckInterval": "1000", "transactionCheckMax": "100",
 			}})
 			r := rivals{testBroker: s.testBroker, root: s.root}
@@ -39,14 +38,14 @@ func withRivals(t *testing.T, name string, enforced bool, test func(rivals)) {
 
 func TestOnlyItsOwnerDecidesATransaction(t *testing.T) {
 	const foreign = "another user"
-	withRivals(t, "by its offset", true, func(r rivals) {
+	withRivals(t, "by its offset", func(r rivals) {
 		r.till.refused(code.EndTransaction, rollbackOf(r.commit), nil, code.NoPermission, foreign)
 		r.till.refused(code.EndTransaction, r.commit, nil, code.NoPermission, foreign)
 		r.books.ok(code.EndTransaction, r.commit, nil)
 		r.wantCommitted("salary")
 		r.till.refused(code.EndTransaction, rollbackOf(r.commit), nil, code.NoPermission, foreign)
 	})
-	withRivals(t, "by a check", true, func(r rivals) {
+	withRivals(t, "by a check", func(r rivals) {
 		r.till.joinProducers("P")
 		time.Sleep(5 * time.Second)
 		r.books.joinProducers("P")
@@ -55,7 +54,7 @@ func TestOnlyItsOwnerDecidesATransaction(t *testing.T) {
 		r.wantCommitted("salary")
 		r.want("checks that till has received", len(r.till.pushed), 0)
 	})
-	withRivals(t, "so another cannot use up its checks", true, func(r rivals) {
+	withRivals(t, "so another cannot use up its checks", func(r rivals) {
 		time.Sleep(5 * time.Second)
 		unknown := *r.commit
 		unknown.CommitOrRollback = 0
@@ -65,7 +64,7 @@ func TestOnlyItsOwnerDecidesATransaction(t *testing.T) {
 		r.books.ok(code.EndTransaction, r.commit, nil)
 		r.want("checks", string(r.all("T", 1)[0].Properties().Lookup(rocketmq.PropTransactionChecks)), "")
 	})
-	withRivals(t, "after it was discarded and the broker has restarted", true, func(r rivals) {
+	withRivals(t, "after it was discarded and the broker has restarted", func(r rivals) {
 		r.root.ok(code.UpdateBrokerConfig, nil, "transactionCheckMax=1")
 		r.books.joinProducers("P")
 		r.awaitTransactions(0, 1)
@@ -77,7 +76,7 @@ func TestOnlyItsOwnerDecidesATransaction(t *testing.T) {
 }
 
 func TestLongNamesLeaveRoomForFewerTransactions(t *testing.T) {
-	withRivals(t, "of their user", false, func(r rivals) {
+	withRivals(t, "of their user", func(r rivals) {
 		leaveOnlyReserves(r.Broker, 128*50*limits.TransactionKind.Cost)
 		h := sendToQueueZero("T")
 		long := strings.Repeat("x", 255)
@@ -89,20 +88,15 @@ func TestLongNamesLeaveRoomForFewerTransactions(t *testing.T) {
 }
 
 func TestAnotherUserDecidesATransaction(t *testing.T) {
-	withRivals(t, "if it has taken over from a deleted one", true, func(r rivals) {
+	withRivals(t, "if it has taken over from a deleted one", func(r rivals) {
 		r.till.joinProducers("P")
 		time.Sleep(5 * time.Second)
 		r.root.ok(code.AuthDeleteUser, rawHeader{"username": "books"}, nil)
 		r.till.answerCheck(r.till.nextCheck(), message.FlagCommit)
 		r.wantCommitted("salary")
 	})
-	withRivals(t, "if it is a super user", true, func(r rivals) {
+	withRivals(t, "if it is a super user", func(r rivals) {
 		r.root.ok(code.EndTransaction, r.commit, nil)
-		r.wantCommitted("salary")
-	})
-	withRivals(t, "without the setting", false, func(r rivals) {
-		r.till.joinProducers("P")
-		r.till.answerCheck(r.till.nextCheck(), message.FlagCommit)
 		r.wantCommitted("salary")
 	})
 }

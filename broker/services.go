@@ -153,12 +153,12 @@ func (b *Broker) createServices() error {
 	}
 	b.connectUsers()
 	b.owners = &access.Owners{
-		Access: b.access, Config: b.conf.Load, IsGroup: func(name string) bool { return b.meta.Group(name) != nil },
+		Access: b.access, IsGroup: func(name string) bool { return b.meta.Group(name) != nil },
 	}
 	b.createConsumerServices()
 	b.orphans = &orphan.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
-		Merged: undelete.Merged,
+		Merged: undelete.Merged, Owners: b.owners,
 		Copiers: map[orphan.Kind]orphan.Copier{
 			orphan.Timer: timer.CopyOrphan, orphan.Delayed: delay.CopyOrphan, orphan.Transaction: txn.CopyOrphan,
 		},

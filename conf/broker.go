@@ -209,9 +209,6 @@ type Transactions struct {
 	TransactionCheckMax int32 `conf:"transactionCheckMax" default:"15" min:"0" apply:"hot" scope:"group" harm:"lower,discards"`
 	// Refuse new transactions while this many are open. As many discarded ones can be resumed.
 	TransactionMaxOpen int32 `conf:"transactionMaxOpen" default:"100000" min:"1" apply:"hot" scope:"group" harm:"lower,refuses"`
-	// Let only the user that has begun a transaction end it. Also keep the dead letters that a consumer has
-	// written itself from being resent to their topic.
-	EnforceMessageOwners bool `conf:"enforceMessageOwners" default:"false" apply:"hot" scope:"group" harm:"true,refuses"`
 }
 
 // Registration is how a broker announces itself to name servers.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -314,5 +315,15 @@ func TestDefaultDependsOnNoOtherKey(t *testing.T) {
 	}
 	if !strings.HasSuffix(b.StorePathRootDir, "/store") || strings.Contains(b.StorePathRootDir, "~") {
 		t.Errorf("storePathRootDir is %q", b.StorePathRootDir)
+	}
+}
+
+func TestFileWithTheRetiredKeyOfOwnersLoads(t *testing.T) {
+	for value, wantReported := range map[string]bool{"true": false, "false": true} {
+		_, report := load[Broker](t, "enforceMessageOwners="+value)
+		namesKey := func(f Finding) bool { return f.Key == "enforceMessageOwners" }
+		if slices.ContainsFunc(report.Findings, namesKey) != wantReported {
+			t.Errorf("%s: got the findings %v", value, report.Findings)
+		}
 	}
 }

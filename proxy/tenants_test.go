@@ -225,7 +225,6 @@ func TestAProxyThatOnlyLogsServesEverybodyAndLendsNoRights(t *testing.T) {
 
 func TestATransactionThroughAProxyBelongsToItsUser(t *testing.T) {
 	withTenants(t, func(c *client) {
-		c.admin(code.UpdateBrokerConfig, nil, "enforceMessageOwners=true")
 		for i, user := range tenants {
 			owner := c.as(user)
 			checks, _ := owner.join(false)

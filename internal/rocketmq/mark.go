@@ -1,6 +1,11 @@
 package rocketmq
 
-import "github.com/castor-mq/castor/message"
+import (
+	"crypto/sha256"
+	"encoding/binary"
+
+	"github.com/castor-mq/castor/message"
+)
 
 // Mark is the content of a record's prepared transaction offset. It lets a projection derive the
 // progress of a service from that record alone. Clients cannot set it, and copies do not inherit it.
@@ -17,7 +22,7 @@ type MarkKind uint8
 const (
 	// MarkTransaction is stored from 0 to 2^62-1. Its value names a transaction.
 	MarkTransaction MarkKind = iota
-	// MarkDedup is stored from 2^62 on. Its value is the window in seconds. It replaces MarkTimer.
+	// MarkDedup is stored from 2^62 on. Its value is that of DedupValue. It replaces MarkTimer.
 	MarkDedup
 	// MarkPopRetry is stored as -1. It proves that the broker wrote the record's PropPopOrigin.
 	MarkPopRetry
@@ -42,6 +47,25 @@ const (
 
 	dedupBit = 1 << 62
 )
+
+// dedupSecondsBits is the width of the window in a MarkDedup. As many bits above it name the sender.
+const dedupSecondsBits = 31
+
+// DedupValue returns the value of a MarkDedup. A user, which needs format level 8, is named by a
+// part of its digest. Users do not choose their names, so they cannot aim at another's.
+func DedupValue(windowSeconds int64, user string) int64 {
+	if user == "" {
+		return windowSeconds
+	}
+	sum := sha256.Sum256([]byte(user))
+	sender := max(binary.BigEndian.Uint32(sum[:])>>1, 1)
+	return int64(sender)<<dedupSecondsBits | windowSeconds
+}
+
+// SplitDedupValue returns the parts of a DedupValue. The sender is 0 if there was no user.
+func SplitDedupValue(value int64) (windowSeconds int64, sender uint32) {
+	return value & (1<<dedupSecondsBits - 1), uint32(value >> dedupSecondsBits)
+}
 
 // Encode returns the stored form of m.
 func (m Mark) Encode() int64 {

@@ -18,6 +18,10 @@ import (
 // without these properties comes from the broker, from an administrator, from an earlier release or from
 // a Java broker, and means what its other properties say.
 
+// SeparateOwner begins the PropOwner of a half message that only messages of the same user can be
+// further attempts of. It needs format level 8.
+const SeparateOwner = "+"
+
 // Owner says whose a stored message is.
 type Owner struct {
 	// Topic is the topic that holds the message, or for which a pending one is bound.
@@ -45,7 +49,7 @@ func OwnerOf(topic string, props message.Props, asker string) Owner {
 	o := Owner{Topic: topic}
 	if TopicIs(topic, Staging) {
 		o.Topic = cmp.Or(string(props.Lookup(message.PropRealTopic)), topic)
-		o.User = string(props.Lookup(PropOwner))
+		o.User = strings.TrimPrefix(string(props.Lookup(PropOwner)), SeparateOwner)
 	}
 	if !IsGroupTopic(o.Topic) {
 		return o

@@ -94,7 +94,7 @@ func (t *Tables) Displaced(topic string, offset int64) bool {
 }
 
 // RowsOfTopic returns the changes that put back what a TopicDelete removes, with the TopicPut last.
-// It leaves out locks and pending resets, which belong to the consumers of the moment.
+// It leaves out locks and pending resets, which belong to the consumers of the moment, and the owner.
 func (t *Tables) RowsOfTopic(topic string) (rows []Change) {
 	config, exists := t.Topic(topic)
 	if !exists {
@@ -125,7 +125,6 @@ func (t *Tables) RowsOfTopic(topic string) (rows []Change) {
 	if mapping, static := t.QueueMapping(topic); static {
 		rows = append(rows, QueueMappingPut(mapping))
 	}
-	rows = append(rows, t.ownerRows(OwnedTopic, topic)...)
 	return append(rows, TopicPut(config))
 }
 
@@ -154,7 +153,6 @@ func (t *Tables) RowsOfGroup(group string) (rows []Change) {
 	if limit, limited := t.ColdReadLimit(group); limited {
 		rows = append(rows, ColdReadLimitPut(group, limit))
 	}
-	rows = append(rows, t.ownerRows(OwnedGroup, group)...)
 	if config, exists := t.Group(group); exists {
 		rows = append(rows, GroupPut(config))
 	}

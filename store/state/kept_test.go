@@ -19,7 +19,7 @@ func TestRowsPutBackWhatADeletionRemoves(t *testing.T) {
 	} {
 		tables := NewTables()
 		for _, row := range everyKind() {
-			ofTheMoment := slices.Contains([]Kind{KindResetPut, KindLockPut, KindRestoredPut}, row.Kind)
+			ofTheMoment := slices.Contains([]Kind{KindResetPut, KindLockPut, KindRestoredPut, KindOwnerPut}, row.Kind)
 			if row.Kind.isRow() && !ofTheMoment {
 				applyEach(t, tables, row)
 			}

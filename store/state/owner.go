@@ -34,11 +34,3 @@ func (t *Tables) EachOwner(f func(what Owned, name string, owner limits.Owner)) 
 		f(Owned(e.key.queueID), e.key.first, e.value.(limits.Owner))
 	}
 }
-
-// ownerRows returns the OwnerPut of a topic or a consumer group, if it has one.
-func (t *Tables) ownerRows(what Owned, name string) []Change {
-	if owner, ok := t.Owner(what, name); ok {
-		return []Change{OwnerPut(what, name, owner)}
-	}
-	return nil
-}

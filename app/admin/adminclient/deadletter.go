@@ -126,8 +126,8 @@ func (c *Client) consumes(ctx context.Context, group, topic, route string) (bool
 	return slices.Contains(groups, group), err
 }
 
-// originQueues returns the queues of a topic that exists, and in which a group has offsets. Without
-// enforceMessageOwners, a client can set a dead letter's origin to a topic that it may not send to.
+// originQueues returns the queues of a topic that exists, and in which a group has offsets. On a
+// broker that does not mark claims, a client can give a dead letter any origin.
 func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue, error) {
 	if reads, err := c.consumes(ctx, group, topic, topic); err != nil {
 		return nil, err

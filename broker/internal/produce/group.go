@@ -17,7 +17,7 @@ func (s *Service) settleOwner(user, topic string, props message.Props, isUsersWo
 	if !rocketmq.IsGroupTopic(topic) || !s.deps.Owners.Restricts(user) {
 		return props
 	}
-	return rocketmq.WithOwner(topic, props, isUsersWord && s.deps.Owners.Enforces(user))
+	return rocketmq.WithOwner(topic, props, isUsersWord)
 }
 
 // dispensable returns the properties that a retry or a dead letter gives up if it has no room for them, in

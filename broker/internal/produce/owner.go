@@ -4,6 +4,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
@@ -44,9 +45,21 @@ func (s *Service) own(p *pendingSend, call *brokerapi.Call, which quota.Kind, he
 			return s.deps.Quotas.Refuse(call.User, which, call.Version)
 		}
 	}
-	var key [16]byte
-	p.props = message.AppendProp(p.props, rocketmq.PropOwner, p.owner.AppendKey(key[:0]))
+	var buf [len(rocketmq.SeparateOwner) + 16]byte
+	key := buf[:0]
+	if which == quota.Transactions && s.deps.Store.Level() >= format.Level8 {
+		key = append(key, rocketmq.SeparateOwner...)
+	}
+	p.props = message.AppendProp(p.props, rocketmq.PropOwner, p.owner.AppendKey(key))
 	return nil
+}
+
+// separateUser returns the user if deduplication must keep its keys apart from those of others, and else "".
+func (s *Service) separateUser(user string) string {
+	if s.deps.Store.Level() < format.Level8 || !s.deps.Owners.Restricts(user) {
+		return ""
+	}
+	return user
 }
 
 // addressReplies binds the replies to a request to the user that sends it. A request that is passed

@@ -34,6 +34,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -49,6 +50,7 @@ type Durability interface {
 type Store interface {
 	Defer(t store.Task)
 	DelayOf(level int) time.Duration
+	Level() format.Level
 	MaxDelayLevel() int
 	Waiting() int
 }

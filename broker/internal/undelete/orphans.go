@@ -94,7 +94,7 @@ func (s *Service) resume(ctx context.Context, t *journal.Term) error {
 				continue
 			}
 			pause = resumeInterval
-			if j, err := s.submit(e); err != nil {
+			if j, err := s.submit(e, nil); err != nil {
 				return pause, err
 			} else if j.ended() {
 				s.forget(j)

@@ -42,6 +42,7 @@ var (
 // job is one attempt to undo a deletion.
 type job struct {
 	subject, id string
+	owner       *limits.Owner // as in meta.Restoration
 	percent     atomic.Int64
 	done        chan struct{}
 	err         error // It is set before done is closed.
@@ -88,7 +89,7 @@ func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.
 	if err := s.admit(e, owner); err != nil {
 		return d, refusal(err)
 	}
-	j, err := s.submit(e)
+	j, err := s.submit(e, owner)
 	if err != nil {
 		return d, err
 	}
@@ -134,7 +135,7 @@ func refusal(err error) error {
 }
 
 // submit returns the job for an entry. That is a new one, unless one runs or has a failure to report.
-func (s *Service) submit(e *entry) (*job, error) {
+func (s *Service) submit(e *entry, owner *limits.Owner) (*job, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch j := s.jobs[e.subject]; {
@@ -151,7 +152,7 @@ func (s *Service) submit(e *entry) (*job, error) {
 	if len(s.jobs) >= maxJobs {
 		return nil, code.New(code.SystemBusy, "%d deletions are being undone, which is the limit", maxJobs)
 	}
-	j := &job{subject: e.subject, id: e.id, done: make(chan struct{})}
+	j := &job{subject: e.subject, id: e.id, owner: owner, done: make(chan struct{})}
 	s.jobs[e.subject] = j
 	s.queue <- j // It has room for every job that has not ended.
 	return j, nil
@@ -297,6 +298,7 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 	}
 	defer s.changed.Store(true)
 	p.restoration.Term = term
+	p.restoration.Owner = j.owner
 	switch {
 	case e.Emptied:
 		err = s.undoEmptying(term, p)

@@ -18,8 +18,6 @@ func Exposures(config map[string]string) (open []string) {
 	add(hasUsers && !authenticates, "anyone can send, consume and administer (set authenticationEnabled)")
 	authorizes := on("authorizationEnabled") || on("aclEnable")
 	add(authenticates && !authorizes, "every user can use every topic and group (set authorizationEnabled)")
-	add(authenticates && authorizes && config["enforceMessageOwners"] == "false",
-		"users can end each other's transactions and forge dead letters (set enforceMessageOwners)")
 	add(authenticates && on("authLogOnly"), "requests that fail access control are served (remove authLogOnly)")
 	remedy := "clusterSecretFile"
 	if config["clusterSecretFile"]+config["clusterTrustCertPath"] != "" || config["clusterAuthMode"] == "permissive" {

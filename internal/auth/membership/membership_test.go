@@ -52,7 +52,7 @@ func TestExposures(t *testing.T) {
 	for key, value := range map[string]string{
 		"authenticationEnabled": "false", "authorizationEnabled": "false",
 		"clusterAuthMode": "permissive", "tls.server.mode": "permissive", "enableJavaReplication": "true",
-		"authLogOnly": "true", "enforceMessageOwners": "false",
+		"authLogOnly": "true",
 	} {
 		config := map[string]string{
 			"authenticationEnabled": "true", "authorizationEnabled": "true", "clusterSecretFile": "file",

@@ -496,6 +496,9 @@ var lockers = map[string][]string{
 	"broker/internal/metadata/meta/owner.go": {
 		"Settle", "admit", "settleAll", "stopExpecting",
 	},
+	"broker/internal/metadata/meta/owner_rows.go": {
+		"charge", "ownerPuts",
+	},
 	"broker/internal/metadata/orphan/return.go": {
 		"returnBatch",
 	},

@@ -132,12 +132,8 @@ func (c *cluster) switchMaster() {
 	c.await("the replicas", c.checkReplicas)
 }
 
-// resendDeadLetters publishes the first team's dead letters in the topics from which they have come. Without
-// enforceMessageOwners it does nothing, because a consumer can then name any topic that it may read.
+// resendDeadLetters publishes the first team's dead letters in the topics from which they have come.
 func (c *cluster) resendDeadLetters() {
-	if c.isReleased {
-		return
-	}
 	for _, group := range []string{firstGroup, twinGroup} {
 		// The command fails if it leaves a letter out, or finds none.
 		_ = c.castor("deadletter", "resend", group, "-all", "-to-topic", "-yes")

@@ -59,20 +59,18 @@ const (
 type cluster struct {
 	t           *testing.T
 	binary, dir string
-	// isReleased says that the cluster lacks the settings that `castor init` has added since 0.7.0.
-	isReleased bool
-	firstPort  int
-	tls        *tls.Config
-	admin      auth.Credentials
-	adminConns connections
-	processes  map[string]*child.Process
-	logRead    map[string]int64 // The number of bytes of each log that have been judged.
-	master     atomic.Int32     // It is an index of hosts.
+	firstPort   int
+	tls         *tls.Config
+	admin       auth.Credentials
+	adminConns  connections
+	processes   map[string]*child.Process
+	logRead     map[string]int64 // The number of bytes of each log that have been judged.
+	master      atomic.Int32     // It is an index of hosts.
 }
 
-func startCluster(t *testing.T, binary string, isReleased bool) *cluster {
+func startCluster(t *testing.T, binary string) *cluster {
 	c := &cluster{
-		t: t, binary: binary, dir: t.TempDir(), isReleased: isReleased, firstPort: freePorts(),
+		t: t, binary: binary, dir: t.TempDir(), firstPort: freePorts(),
 		processes: map[string]*child.Process{}, logRead: map[string]int64{},
 	}
 	t.Cleanup(c.stop)
@@ -155,9 +153,6 @@ func (c *cluster) writeFiles() {
 		text := string(check.Must(os.ReadFile(path)))
 		if host == hosts[0] {
 			text = strings.Replace(text, "console.listen=off", "console.listen="+c.addr(host, consolePort), 1)
-		}
-		if c.isReleased {
-			text = strings.Replace(text, "enforceMessageOwners=true", "", 1)
 		}
 		check.NoError(c.t, os.WriteFile(path, []byte(text), 0o600))
 	}

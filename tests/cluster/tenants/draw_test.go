@@ -74,7 +74,6 @@ func (team *firstTeam) draw(serial int64) *request {
 			d.deviate(r)
 		}
 		r.isOrdinary = isOwn && deviations == 0
-		keepFromKnownLimits(r)
 		team.keepTwin(r)
 		return r
 	})
@@ -292,19 +291,6 @@ func (d *drawer) ordinaryText(s *shape) string {
 		return pick(d, "", "a", "1")
 	}
 	return ""
-}
-
-// keepFromKnownLimits keeps a send from using the id of the other team's message in the shared topic. Two users of
-// one topic can make each other's messages count as repeated ones, as docs/reference/known-limits.md says.
-func keepFromKnownLimits(r *request) {
-	if !r.isSend() {
-		return
-	}
-	for _, v := range r.parts() {
-		if rest, ok := strings.CutPrefix(v.text, sharedIDPrefix); ok {
-			v.text = "AD5" + rest
-		}
-	}
 }
 
 // keepTwin makes a deletion of twinGroup one of spareGroup, until the team may delete it. The other team then takes

@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// sharedIDPrefix begins the ids of the other team's messages in sharedTopic.
-	sharedIDPrefix = "5AED"
 	// A transaction stays open for long enough that the broker asks the producer group about it.
 	openTime = 2 * time.Second
 )
@@ -46,10 +44,7 @@ func (app *application) produce() {
 	app.sendMessage(atFollower, publicTopic, styleNamed("plain"))
 	app.sendMessage(atFollower, rocketmq.TraceTopic, styleNamed("plain"))
 	app.sendMessage(atSecondGroup, sharedTopic, styleNamed("plain"))
-	// Without enforceMessageOwners, Pub on a topic is the right to check and end all its transactions, as on Apache.
-	if !app.cluster.isReleased {
-		app.sendMessage(atFollower, sharedTopic, styleNamed("transaction"))
-	}
+	app.sendMessage(atFollower, sharedTopic, styleNamed("transaction"))
 	text, id := app.newMessage(sharedTopic, "gRPC")
 	arrivals := app.expect(sharedTopic, text)
 	if _, ok := app.callGRPC("SendMessage", `{"messages": [{"topic": {"name": %q}, "body": %q,
@@ -63,11 +58,8 @@ func (app *application) produce() {
 func (app *application) newMessage(topic, style string) (text, id string) {
 	app.sent++
 	text, id = fmt.Sprintf("%s %s %d", secret, style, app.sent), fmt.Sprintf("B00C%028X", app.sent)
-	switch topic {
-	case publicTopic:
+	if topic == publicTopic {
 		text = fmt.Sprintf("notice %d", app.sent)
-	case sharedTopic:
-		id = sharedIDPrefix + id[len(sharedIDPrefix):]
 	}
 	return text, id
 }

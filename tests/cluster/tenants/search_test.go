@@ -22,7 +22,6 @@ var (
 	floodsFlag   = flag.Int("floods", 2, "the number of requests that are repeated with new names")
 	listsFlag    = flag.Int("lists", 2, "the most lists of requests that are filled with empty things")
 	allFlag      = flag.Bool("all", false, "go on after a finding, and list the distinct ones")
-	releasedFlag = flag.Bool("released", false, "give every cluster the settings of 0.7.0, not only each third one")
 )
 
 const (
@@ -64,7 +63,7 @@ func TestOneTeamCannotReachOrHarmAnother(t *testing.T) {
 	for n := 0; s.goesOn(); n++ {
 		var isStarted bool
 		t.Run(fmt.Sprint("cluster", n), func(t *testing.T) {
-			r := s.startRun(t, *releasedFlag || n%3 == 2)
+			r := s.startRun(t)
 			isStarted = true
 			r.play()
 		})
@@ -112,9 +111,9 @@ type run struct {
 	isBroken bool
 }
 
-func (s *search) startRun(t *testing.T, isReleased bool) *run {
+func (s *search) startRun(t *testing.T) *run {
 	s.findings.takeNew(true) // The application of a broken cluster has complained until its end.
-	c := startCluster(t, s.binary, isReleased)
+	c := startCluster(t, s.binary)
 	r := &run{search: s, t: t, cluster: c}
 	service := describeService(t, c)
 	if s.tables.methods == nil {

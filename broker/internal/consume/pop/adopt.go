@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,7 +42,7 @@ func (m *master) notePop(user, group, topic string) {
 	canAdopt := !message.IsRetryTopic(topic) && !m.Meta.IsImplied(topic)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.users[group] != user {
+	if last, isKnown := m.users[group]; !isKnown || last != user {
 		m.users[strings.Clone(group)] = strings.Clone(user)
 	}
 	if canAdopt {
@@ -185,7 +186,9 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 		}
 		d = (rocketmq.PopRetry | rocketmq.Retry).Draft(v, m.Journal.StoreHost(), nil)
 		d.Topic = message.RetryPrefix + k.Group
-		d.Properties = message.AppendProp(d.Properties, message.PropRetryTopic, topic)
+		if !m.Meta.Authorizes() || m.hasRoomForClaim(d, k.Topic) {
+			d.Properties = message.AppendProp(d.Properties, message.PropRetryTopic, topic)
+		}
 		if id := v.Properties().Lookup(message.PropOriginMessageID); id != nil {
 			d.Properties = message.AppendProp(d.Properties, message.PropOriginMessageID, id)
 		}
@@ -210,12 +213,20 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 	switch {
 	case owner.Claimed:
 		d.Properties = rocketmq.AppendClaimed(d.Properties)
-	case owner.Origin == "" && m.Config().EnforceMessageOwners: // The copy's origin is only assumed.
+	case owner.Origin == "" && m.Meta.Authorizes(): // The copy's origin is only assumed.
 		d.Properties = rocketmq.AppendClaimed(d.Properties)
 		// Without room for the mark, its dead letter has none for an origin either.
 		dispensable = append(dispensable, rocketmq.PropClaimed)
 	}
 	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), dispensable...)
+}
+
+// hasRoomForClaim reports whether a copy in a POP retry topic could have kept rocketmq.PropClaimed. If
+// not, the name of that topic may be only an assumed origin, and the next copy must state none.
+func (m *master) hasRoomForClaim(d message.Draft, popTopic string) bool {
+	d.Topic = popTopic
+	d.Properties = rocketmq.AppendClaimed(slices.Clone(d.Properties))
+	return rocketmq.Fit(&d, m.Journal.SegmentSize()) == nil
 }
 
 // mayHaveFailedIn reports whether a retry of a group can stem from the topic that it names. A consumer can write any

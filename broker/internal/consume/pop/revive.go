@@ -162,8 +162,11 @@ func (m *master) admitRetryTopic(group, topic string) error {
 		return nil
 	}
 	m.mu.Lock()
-	user := m.users[group]
+	user, hasPopped := m.users[group]
 	m.mu.Unlock()
+	if !hasPopped && m.Meta.Authorizes() { // The lease is from an earlier master.
+		return m.Meta.AdmitRetryTopic(m.Meta.OwnerOfGroup(group), topic)
+	}
 	if !m.Owners.Restricts(user) {
 		return nil
 	}

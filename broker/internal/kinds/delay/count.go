@@ -3,6 +3,7 @@ package delay
 import (
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
 )
@@ -27,11 +28,20 @@ func (s *Service) Count(topic string) (w usage.Waiting) {
 			switch to := string(v.Properties().Lookup(message.PropRealTopic)); {
 			case to == topic && s.batch.belongs(topic, v.PhyOffset()):
 				w.Delayed++
-			case message.IsRetryTopic(to) && string(v.Properties().Lookup(message.PropRetryTopic)) == topic:
+			case message.IsRetryTopic(to) && s.stemsFrom(&v, topic):
 				w.Retries++
 			}
 		}
 		w.Partial = w.Partial || err != nil || next < end
 	}
 	return w
+}
+
+// stemsFrom reports whether a retry is of a topic. A consumer's own word counts only if its group reads that topic.
+func (s *Service) stemsFrom(v *message.View, topic string) bool {
+	if string(v.Properties().Lookup(message.PropRetryTopic)) != topic {
+		return false
+	}
+	owner := rocketmq.OwnerOf(string(v.Topic()), v.Properties(), "")
+	return !owner.Claimed || s.Tables.HasOffsets(owner.Group, topic)
 }

@@ -14,6 +14,8 @@ import (
 // send, roll and delivery.
 const maxRecallAttempts = 5
 
+var errForeign = code.New(code.NoPermission, "recall failed, the message belongs to another user")
+
 // Recall implements brokerapi.Recaller.
 func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uniqueKey string, err error) {
 	h, err := s.checkRecall(req)
@@ -25,7 +27,7 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 	}
 	nowMs := s.deps.Clock.NowMs()
 	plausible := h.DueMs > nowMs && h.DueMs-nowMs <= maxDelayMs(s.deps.Config())+1
-	v, err := s.cancel(targetOf(h), plausible)
+	v, err := s.cancel(call.User, targetOf(h), plausible)
 	if err != nil {
 		return "", err
 	}
@@ -44,7 +46,7 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 	}
 	for _, earlier := range s.earlierAttempts(h) {
 		// One that is not pending has been recalled, or is a message that the application has sent before.
-		if _, err := s.cancel(earlier, false); err != nil {
+		if _, err := s.cancel(call.User, earlier, false); err != nil && !errors.Is(err, errForeign) {
 			return "", err
 		}
 	}
@@ -52,7 +54,7 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 }
 
 func targetOf(h rocketmq.RecallHandle) target {
-	t := target{h.Topic, h.UniqueKey, h.DueMs, h.DueMs}
+	t := target{topic: h.Topic, uniqueKey: h.UniqueKey, fromMs: h.DueMs, toMs: h.DueMs}
 	if h.DueMs%minJavaSlotMs == 1 { // The handle may be a Java broker's, which names a whole slot.
 		t.toMs += maxJavaSlotMs - 1
 	}
@@ -83,15 +85,17 @@ func (s *Service) checkRecall(req *brokerapi.RecallRequest) (rocketmq.RecallHand
 	return h, err
 }
 
-// cancel recalls timers and waits until the outcome is confirmed. A pending timer is recalled at
+// cancel recalls a user's timers and waits until the outcome is confirmed. A pending timer is recalled at
 // any time. If none is found, the verdict is absent if absentOK is set, and otherwise tooLate.
-func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
+func (s *Service) cancel(user string, t target, absentOK bool) (verdict, error) {
+	t.isForeign = func(owner string) bool { return !s.deps.Owners.MayDecide(user, owner) }
 	term := s.deps.Journal.Accepting()
 	if err := s.deps.Replication.CheckSend(); err != nil {
 		return undecided, err
 	}
 	if absentOK { // The timer may be absent only until its topic is restored.
 		n := orphan.Reference{Kind: orphan.Recalled, Topic: t.topic, Key: t.uniqueKey, DueMs: t.fromMs, UntilMs: t.toMs}
+		n.Record = []byte(user)
 		if err := s.deps.Orphans.Withdraw(term, n); err != nil {
 			return undecided, recallError(err)
 		}
@@ -102,11 +106,16 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 	for range maxRecallAttempts {
 		complete := s.deps.Store.Dispatched() >= logEnd
 		v, err := s.attemptRecall(term, t)
+		isForeign := errors.Is(err, errForeign)
 		nonePending := v == absent || v == tooLate
 		refusesAbsent := v == absent && !absentOK
 		mayBeDelivered := v == tooLate || refusesAbsent
 		switch {
-		case err != nil:
+		case isForeign && found: // Only another user's timer of that id is left.
+			return recalled, nil
+		case isForeign && complete:
+			return undecided, errForeign
+		case err != nil && !isForeign:
 			return undecided, recallError(err)
 		case found && nonePending: // An earlier round has cancelled the message.
 			return recalled, nil

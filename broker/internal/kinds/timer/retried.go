@@ -39,7 +39,7 @@ func (s *Service) earlierAttempts(h rocketmq.RecallHandle) (list []target) {
 	}
 	for _, a := range attempts {
 		if a.dueMs < h.DueMs && a.content == attempts[last].content {
-			list = append(list, target{h.Topic, h.UniqueKey, a.dueMs, a.dueMs})
+			list = append(list, target{topic: h.Topic, uniqueKey: h.UniqueKey, fromMs: a.dueMs, toMs: a.dueMs})
 		}
 	}
 	return list

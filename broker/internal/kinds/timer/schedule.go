@@ -104,7 +104,8 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 	switch {
 	case p.deletion:
 		key := strings.TrimPrefix(string(r.DeleteKey), topic+"+")
-		v, err := s.cancel(target{topic, key, slotMs, slotMs + maxJavaSlotMs - 1}, true)
+		slot := target{topic: topic, uniqueKey: key, fromMs: slotMs, toMs: slotMs + maxJavaSlotMs - 1}
+		v, err := s.cancel(r.Owner.User, slot, true)
 		if err == nil && v == tooLate {
 			err = illegalTime(cfg)
 		}

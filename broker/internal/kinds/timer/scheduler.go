@@ -320,6 +320,8 @@ func (s *scheduler) backlogged() bool {
 type target struct {
 	topic, uniqueKey string
 	fromMs, toMs     int64 // the range of due times, inclusive
+	// isForeign reports whether the caller may not recall a timer of an owner. It may be nil.
+	isForeign func(owner string) bool
 }
 
 // verdict is the outcome of one attempt to recall.
@@ -388,15 +390,22 @@ func (s *scheduler) find(t target) (matches []match, err error) {
 	if err := s.state.index.Scan(index.Key{DueMs: t.fromMs}, consider); err != nil {
 		return nil, err
 	}
+	hasForeign := false
 	for _, e := range candidates {
 		switch v, f, err := s.env.original(e.Entry); {
 		case errors.Is(err, journal.ErrLost): // It is never delivered, whichever message it was.
 			matches = append(matches, e)
 		case err != nil:
 			return nil, err
-		case string(f.topic) == t.topic && string(f.uniqueKey) == t.uniqueKey:
+		case string(f.topic) != t.topic || string(f.uniqueKey) != t.uniqueKey:
+		case t.isForeign != nil && t.isForeign(string(f.owner)):
+			hasForeign = true
+		default:
 			matches = append(matches, match{e.Entry, chargeOf(v, &f)})
 		}
+	}
+	if hasForeign && len(matches) == 0 {
+		return nil, errForeign
 	}
 	return matches, nil
 }

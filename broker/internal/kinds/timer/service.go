@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -60,6 +61,7 @@ type Deps struct {
 	Log         *zap.Logger
 	Removals    *removal.Ledger
 	Orphans     *orphan.Service
+	Owners      *access.Owners
 	Config      func() *conf.Broker
 	// Topic returns a topic's configuration, or nil.
 	Topic func(name string) *body.TopicConfig

@@ -246,7 +246,7 @@ func (w *world) recall() {
 		return
 	}
 	m := w.messages[i]
-	v, err := w.scheduler.recall(target{"T", strconv.Itoa(i), m.dueMs, m.dueMs})
+	v, err := w.scheduler.recall(target{topic: "T", uniqueKey: strconv.Itoa(i), fromMs: m.dueMs, toMs: m.dueMs})
 	tolerate(err)
 	if v == recalled || v == absent {
 		w.answers = append(w.answers, simAnswer{len(w.log), m})

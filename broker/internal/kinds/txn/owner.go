@@ -12,15 +12,15 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// Any producer of a topic can join any producer group, and can name any offset. With enforceMessageOwners,
-// a check therefore goes only to a producer that may decide the transaction, and only such a producer's
+// Any producer of a topic can join any producer group, and can name any offset. A check
+// therefore goes only to a producer that may decide the transaction, and only such a producer's
 // decision counts. access.Owners.MayDecide says which those are.
 
 var errForeign = code.New(code.NoPermission, "the transaction belongs to another user")
 
 // checkOwner returns the reason why the caller may not decide a transaction, or nil.
 func (s *Service) checkOwner(call *brokerapi.Call, x *transaction) error {
-	if !s.deps.Owners.Enforces(call.User) {
+	if !s.deps.Owners.Restricts(call.User) {
 		return nil
 	}
 	owner, err := s.ownerOf(x, call.MayBlock)
@@ -32,7 +32,8 @@ func (s *Service) checkOwner(call *brokerapi.Call, x *transaction) error {
 
 // deciders returns those members of a transaction's producer group that may decide it.
 func (s *Service) deciders(x *transaction, members []session.Member) ([]session.Member, error) {
-	if !s.deps.Config().EnforceMessageOwners || len(members) == 0 {
+	isRestricted := func(m session.Member) bool { return s.deps.Owners.Restricts(m.User()) }
+	if !slices.ContainsFunc(members, isRestricted) {
 		return members, nil
 	}
 	owner, err := s.ownerOf(x, true)

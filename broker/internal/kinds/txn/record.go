@@ -58,6 +58,7 @@ func parse(at int64, v *message.View) *transaction {
 		}
 		return true
 	})
+	owner, isSeparate := bytes.CutPrefix(owner, []byte(rocketmq.SeparateOwner))
 	var address [64]byte
 	if len(owner) == 0 {
 		owner = limits.OwnerOf("", v.BornHost().Addr()).AppendKey(address[:0])
@@ -76,6 +77,9 @@ func parse(at int64, v *message.View) *transaction {
 	text = binary.BigEndian.AppendUint32(text, v.StoredBodyCRC())
 	if x.key == "" { // Only Java stores such a message. It cannot be matched with another.
 		text = binary.BigEndian.AppendUint64(text, uint64(at))
+	}
+	if isSeparate {
+		text = append(text, owner...)
 	}
 	sum := sha256.Sum256(text)
 	x.fingerprint = fingerprint(sum[:])

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -17,7 +16,6 @@ import (
 // It is safe for concurrent use. A nil Owners restricts nobody.
 type Owners struct {
 	Access *Service
-	Config func() *conf.Broker
 	// IsGroup reports whether a consumer group exists.
 	IsGroup func(name string) bool
 }
@@ -47,16 +45,11 @@ func (o *Owners) callerOf(call *brokerapi.Call) auth.Caller {
 	return caller
 }
 
-// Enforces reports whether enforceMessageOwners applies to a user.
-func (o *Owners) Enforces(user string) bool {
-	return o != nil && o.Config().EnforceMessageOwners && o.Restricts(user)
-}
-
-// MayDecide reports whether a user may learn of a transaction and end it. owner is the limits.Owner key
-// of its sender. The transactions of a deleted user pass to the other producers of their topic, because
-// an application changes its password by moving to a second user.
+// MayDecide reports whether a user may learn of a transaction and end it, or recall a timer. owner is
+// the limits.Owner key of its sender. The messages of a deleted user pass to the other producers of their
+// topic, because an application changes its password by moving to a second user.
 func (o *Owners) MayDecide(user, owner string) bool {
-	if !o.Enforces(user) || keyOf(user) == owner {
+	if !o.Restricts(user) || keyOf(user) == owner {
 		return true
 	}
 	return !o.Access.hasUserWithKey(owner)

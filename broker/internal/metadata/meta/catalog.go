@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -33,6 +34,7 @@ import (
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
+	Level() format.Level
 	MaxDelayLevel() int
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }

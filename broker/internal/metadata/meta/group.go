@@ -82,7 +82,8 @@ func (c *Catalog) putMissingGroup(b *definition.Batch, name string) *body.Subscr
 	g := c.Group(name)
 	if g == nil {
 		g = c.newGroup(strings.Clone(name))
-		b.Put(c.describeGroup(b, g, implicit), state.GroupPut(g))
+		changes := append(c.ownerPuts(Entry{Name: name, IsGroup: true}), state.GroupPut(g))
+		b.Put(c.describeGroup(b, g, implicit), changes...)
 	}
 	return g
 }
@@ -186,6 +187,7 @@ func (c *Catalog) commitGroups(b *definition.Batch, list []body.SubscriptionGrou
 			return err
 		}
 	}
+	b.Put(nil, c.ownerPuts(entries...)...)
 	defer c.Settle(entries...)
 	return b.Commit()
 }

@@ -226,7 +226,11 @@ func (c *Catalog) AdmitSubscription(o limits.Owner, group, topic string) error {
 
 // AdmitRetryTopic is AdmitGrowth for a topic that the broker is about to create for the retries of pops.
 func (c *Catalog) AdmitRetryTopic(o limits.Owner, topic string) error {
-	return c.AdmitGrowth(o, Addition{Part: QueuePart, Topic: topic}, entryBytes)
+	err := c.AdmitGrowth(o, Addition{Part: QueuePart, Topic: topic}, entryBytes)
+	if err == nil {
+		c.charge(o, Entry{Name: topic})
+	}
+	return err
 }
 
 // AdmitWidth is AdmitGrowth for a topic that is to have so many queues, each of which its readers will read.

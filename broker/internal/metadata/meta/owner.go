@@ -50,7 +50,7 @@ type charge struct {
 	weight int64
 }
 
-// creations remembers who has created the topics and groups that this process has admitted.
+// creations remembers who has created topics and groups. See chargeStored for those of earlier masters.
 type creations struct {
 	credit, queues atomic.Int64 // See subscribedQueues.
 	halfFull       atomic.Bool  // Measure has found half of the limit in use.
@@ -210,8 +210,9 @@ func (c *Catalog) Settle(entries ...Entry) {
 	}
 }
 
-// settleAll stops counting what another master has deleted.
+// settleAll counts what other masters have created, and stops counting what they have deleted.
 func (c *Catalog) settleAll() {
+	c.chargeStored()
 	c.created.mu.Lock()
 	entries := slices.Collect(maps.Keys(c.created.charges))
 	c.created.mu.Unlock()

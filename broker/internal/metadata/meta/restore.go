@@ -41,6 +41,8 @@ func (c *Catalog) checkNotRestoring(topic string) error {
 // Restoration brings back the topics and the consumer group of one deletion.
 type Restoration struct {
 	Term *journal.Term
+	// Owner is charged for what comes back. It is nil for an administrator.
+	Owner *limits.Owner
 	// Topics have the parts of the log that hold their records, from now on too.
 	Topics []RestoredTopic
 	// Group is nil for the deletion of a topic.
@@ -188,6 +190,11 @@ func (c *Catalog) Publish(r *Restoration, rows func() (first, last []state.Chang
 		}
 		if r.Group != nil {
 			b.Put(c.describeGroup(b, r.Group, defining), state.GroupPut(r.Group))
+		}
+		if r.Owner != nil {
+			c.charge(*r.Owner, r.names()...)
+			defer c.Settle(r.names()...)
+			b.Put(nil, c.ownerPuts(r.names()...)...)
 		}
 		b.Put(nil, last...)
 		return b.Commit()

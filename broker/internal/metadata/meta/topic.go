@@ -162,6 +162,7 @@ func (c *Catalog) commitTopics(
 			return nil, err
 		}
 		if old == nil {
+			changes = c.ownerPuts(Entry{Name: t.TopicName})
 			if since = b.Ms; rocketmq.IsCompacted(t.Attributes) {
 				changes = append(changes, state.CompactionStart(t.TopicName))
 			}

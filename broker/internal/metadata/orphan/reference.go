@@ -51,7 +51,8 @@ type Reference struct {
 	Key string
 	// DueMs is when a timer is due. A recall covers the times from there to UntilMs.
 	DueMs, UntilMs int64
-	// Record is the message itself, or empty if it must be read from At.
+	// Record is the message itself, or empty if it must be read from At. In a Recalled note,
+	// it is the name of the user that has asked.
 	Record []byte
 }
 

@@ -151,8 +151,7 @@ func (s *search) prepare(id int64) ([]commitlog.Entry, error) {
 		return nil, nil
 	}
 	n, err := s.read(phy)
-	covers := func(r Reference) bool { return n.Kind == Timer && r.DueMs <= n.DueMs && n.DueMs <= r.UntilMs }
-	if err != nil || slices.ContainsFunc(s.recalls[n.Key], covers) {
+	if err != nil {
 		return nil, err
 	}
 	var v message.View
@@ -160,6 +159,17 @@ func (s *search) prepare(id int64) ([]commitlog.Entry, error) {
 		err = v.Parse(n.Record)
 	} else {
 		_, err = s.Journal.ReadOriginal(n.At, nil, &v)
+	}
+	var owner string // That of a lost record is unknown, and any recall counts.
+	if err == nil {
+		owner = string(v.Properties().Lookup(rocketmq.PropOwner))
+	}
+	covers := func(r Reference) bool {
+		isDue := r.DueMs <= n.DueMs && n.DueMs <= r.UntilMs
+		return n.Kind == Timer && isDue && s.Owners.MayDecide(string(r.Record), owner)
+	}
+	if slices.ContainsFunc(s.recalls[n.Key], covers) {
+		return nil, nil
 	}
 	if err != nil {
 		return nil, err

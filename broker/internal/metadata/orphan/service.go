@@ -2,6 +2,7 @@ package orphan
 
 import (
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -27,6 +28,7 @@ type Service struct {
 	Queues  *queue.Set
 	Journal *journal.Journal
 	Meta    *meta.Catalog
+	Owners  *access.Owners
 	Copiers map[Kind]Copier
 	// Merged returns the parts of the log of the other topics whose messages a restored one has taken.
 	Merged func(tables *state.Tables, topic string) state.LogRanges

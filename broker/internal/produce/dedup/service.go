@@ -78,6 +78,8 @@ type Send struct {
 	AnyQueue bool
 	// WindowSeconds is 0 if the window does not apply.
 	WindowSeconds int64
+	// User has keys of its own in the window. It is "" for a sender that shares them with all.
+	User string
 	// Repeated and OnlyFind are as in brokerapi.SendRequest.
 	Repeated, OnlyFind bool
 	// Entries are filled in before Done runs. A duplicate gets the position of its original.
@@ -86,7 +88,8 @@ type Send struct {
 	// nil if the entry was appended.
 	Done func(originals []*Original, err error)
 
-	keys      []key // zero for a message that the window does not take
+	keys      []key  // zero for a message that the window does not take
+	sender    uint32 // as in the marks
 	originals []*Original
 }
 
@@ -115,10 +118,12 @@ func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
 			return brokerapi.ErrNotStored
 		}
 	}
+	mark := rocketmq.DedupValue(send.WindowSeconds, send.User)
+	_, send.sender = rocketmq.SplitDedupValue(mark)
 	for i, e := range send.Entries {
 		if unique := uniqueKeyOf(e.Draft); unique != nil && send.WindowSeconds > 0 {
-			send.keys[i] = keyOf([]byte(send.Topic), unique)
-			rocketmq.MarkDedup.Set(e.Draft, send.WindowSeconds)
+			send.keys[i] = keyOf([]byte(send.Topic), unique).of(send.sender)
+			rocketmq.MarkDedup.Set(e.Draft, mark)
 		}
 	}
 	for { // Each pass either appends, or reads at least one more original.
@@ -145,6 +150,9 @@ func (s *Service) tryAppend(term *journal.Term, send *Send) (unread map[int]int6
 	for i, k := range send.keys {
 		if send.originals[i] != nil {
 			continue
+		}
+		if shared := k.of(send.sender); shared != k && s.knowsLocked(shared, nowMs) {
+			k = shared // The first attempt may be from before format level 8.
 		}
 		offset, found := s.deps.Window.find(k, nowMs)
 		if !found {
@@ -186,6 +194,12 @@ func (s *Service) tryAppend(term *journal.Term, send *Send) (unread map[int]int6
 		rest = rest[1:]
 	}
 	return nil, nil
+}
+
+// knowsLocked reports whether a key is within its window, here or at the group that it came from.
+func (s *Service) knowsLocked(k key, wallMs int64) bool {
+	_, found := s.deps.Window.find(k, wallMs)
+	return found || s.inheritedOriginal(k, 0, wallMs) != nil
 }
 
 // read takes the answer for an entry from its original's record. That is needed while the record is

@@ -1,8 +1,8 @@
 // Package dedup stores a send once although it arrives several times. It has two ways of recognizing one.
 //
 // A client's own retry is recognized only on topics with the attribute dedup.window.seconds, by its unique
-// key. The record of such a send carries a mark, from which every replica derives the same Window. The
-// master adds the sends that it has appended and that are not confirmed yet.
+// key and its user. The record of such a send carries a mark, from which every replica derives the same
+// Window. The master adds the sends that it has appended and that are not confirmed yet.
 // docs/internals/format/transactions.md has the formats.
 //
 // A repetition by Castor itself is recognized on every topic, because the request says that it is one
@@ -49,6 +49,13 @@ func keyOf(topic, uniqueKey []byte) (k key) {
 	keyHash := sha256.Sum256(uniqueKey)
 	copy(k[:topicHashSize], nameHash[:])
 	copy(k[topicHashSize:], keyHash[:])
+	return k
+}
+
+// of returns the key that a sender has for the same topic and unique key. The sender 0 has k itself.
+func (k key) of(sender uint32) key {
+	tail := k[len(k)-4:]
+	binary.BigEndian.PutUint32(tail, binary.BigEndian.Uint32(tail)^sender)
 	return k
 }
 
@@ -121,7 +128,7 @@ func (*Window) IgnoresPlain() bool { return true }
 
 // Apply implements projection.State.
 func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
-	windowSeconds, marked := rocketmq.MarkDedup.In(v)
+	value, marked := rocketmq.MarkDedup.In(v)
 	if !marked {
 		if string(v.Topic()) == state.Topic {
 			return w.applyState(v.Body())
@@ -132,7 +139,8 @@ func (w *Window) Apply(at int64, v *message.View) (changed bool, _ error) {
 	if topic == nil {
 		topic = v.Topic()
 	}
-	k := keyOf(topic, v.Properties().Lookup(message.PropUniqueKey))
+	windowSeconds, sender := rocketmq.SplitDedupValue(value)
+	k := keyOf(topic, v.Properties().Lookup(message.PropUniqueKey)).of(sender)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if slot, ok := w.index[k]; ok {
