@@ -20,7 +20,7 @@ var (
 	seedFlag     = flag.Int("seed", 1, "the seed of the requests")
 	requestsFlag = flag.Int("requests", 16_000, "the number of requests to draw")
 	floodsFlag   = flag.Int("floods", 2, "the number of requests that are repeated with new names")
-	listsFlag    = flag.Int("lists", 2, "the most lists of requests that are filled with empty things")
+	listsFlag    = flag.Int("lists", 1, "the most lists of requests that are filled with empty things")
 	allFlag      = flag.Bool("all", false, "go on after a finding, and list the distinct ones")
 )
 
