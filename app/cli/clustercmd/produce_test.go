@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -19,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
 )
 
 const testQueues = 4
@@ -254,4 +256,17 @@ func TestReportKeepsTheLinesThatWereSkipped(t *testing.T) {
 		"line 4: interrupted; the lines 7,9 may or may not have been stored (sent 2 messages before it, and after it "+
 			"only the lines 5-6,19); with the same input, -from-line 4 -skip-lines 5-6,19-22 tries this line again, "+
 			"and -from-line 5 -skip-lines 5-6,19-22 leaves it out")
+}
+
+func TestEndlessLineIsRefusedAtTheSizeOfTheLargestFrame(t *testing.T) {
+	whileProducing(t, testcluster.Options{Brokers: 1}, func(t *testing.T, p *producing) {
+		zeros := check.Must(os.Open("/dev/zero"))
+		defer zeros.Close()
+		var stderr strings.Builder
+		p.main(t.Context(), "produce T", zeros, io.Discard, &stderr)
+		want := fmt.Sprintf("longer than %d bytes", remoting.LargestFrame)
+		if !strings.Contains(stderr.String(), want) {
+			t.Errorf("got %q, want %q", stderr.String(), want)
+		}
+	})
 }
