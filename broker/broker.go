@@ -24,6 +24,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -40,6 +41,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/backup"
@@ -56,6 +58,8 @@ type Options struct {
 	Net   netw.Network   // replaces TCP in a simulation
 	// Objects replaces the folder or bucket that coldStorePath names, in a simulation.
 	Objects objstore.Store
+	// MarkFile lies outside the store, and tells a replica which histories it has held. It may be empty.
+	MarkFile string
 }
 
 // Broker serves one store.
@@ -106,6 +110,8 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	b.settings, cfg = settings.Load(cfg, b.fs, b.log)
 	b.isRestored.Store(b.settings.FollowsRestore())
 	b.conf.Store(cfg)
+	b.marks = record.OpenMarks(b.fs, cfg.BrokerClusterName+"#"+cfg.BrokerName, b.clk, b.log,
+		filepath.Join(cfg.StorePathRootDir, record.MarkFile), o.MarkFile)
 	b.discovery = &discovery.Broker{Configured: b.conf.Load, Resolver: net.DefaultResolver, Log: b.log}
 	if err := b.open(cfg, o.Ports, o.Objects); err != nil {
 		return nil, errors.Join(err, b.abandon())

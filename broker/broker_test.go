@@ -43,6 +43,8 @@ func TestMain(m *testing.M) {
 
 // testBroker is a running broker with a client. It has small files, no name server and no second port.
 type testBroker struct {
+	markFile string // See Options.
+
 	prepare func(*Broker) // It runs before Run, if it is set.
 	*Broker
 	t    testing.TB
@@ -117,7 +119,8 @@ func (b *testBroker) tryStart() error {
 	if _, isReal := clk.(clock.Real); !isReal && !b.clkIsOwn {
 		clk = agreedClock{clk}
 	}
-	if b.Broker, err = New(cfg, Options{Log: zap.New(core), Clock: clk, FS: b.disk, Net: b.network}); err != nil {
+	options := Options{Log: zap.New(core), Clock: clk, FS: b.disk, Net: b.network, MarkFile: b.markFile}
+	if b.Broker, err = New(cfg, options); err != nil {
 		return err
 	}
 	if b.prepare != nil {

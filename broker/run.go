@@ -129,6 +129,8 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("settings", b.settings.Run)
 	g.Go("history", b.history.Run)
 	g.Go("conflicts", b.conflicts.Run)
+	g.Go("marks", b.marks.Run)
+	g.Go("refused names", b.refusedBy.Run)
 	g.Go("joining", b.recordJoin)
 	g.Go("readiness", b.readiness.Run)
 	g.Go("master services", b.journal.Run)

@@ -87,6 +87,8 @@ type services struct {
 
 	definitions *definition.Writer
 	conflicts   *record.Conflicts
+	marks       *record.Marks
+	refusedBy   *record.Refusals
 	reconciler  *reconcile.Service
 
 	groupClock *grouptime.Clock
@@ -273,6 +275,7 @@ func (b *Broker) createClusterServices() (err error) {
 	}
 	b.ha, err = ha.New(ha.Config{
 		SaveLost: lost.Save,
+		Marks:    b.marks,
 		TLS:      b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded, Met: b.conflicts.Add,
 		HasWaitingReaders: func() bool { return b.polls.Len() > 0 },
 		Conf:              b.discovery.Config, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
@@ -288,8 +291,9 @@ func (b *Broker) createClusterServices() (err error) {
 	if err != nil {
 		return err
 	}
+	b.refusedBy = record.OpenRefusals(b.fs, b.store.Dir(record.RefusalsFile), b.clk, b.log)
 	b.names = registrar.New(registrar.Options{
-		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log,
+		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log, Refusals: b.refusedBy,
 		Topics: b.store.State, TopicsVersion: b.meta.TopicsVersion, IsSystemTopic: b.meta.IsSystemTopic,
 		Role: b.registeredRole, HAAddr: b.ha.HAAddr, BoundPort: int(b.storeHost.Port()),
 		QueueMapping: b.meta.QueueMapping,

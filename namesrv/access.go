@@ -52,11 +52,7 @@ func (s *Server) brokerAddrs() (addrs []string) {
 	if len(addrs) == 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for _, n := range s.table.owners {
-			if n.Wait.Lasts(s.clock.Now()) {
-				addrs = append(addrs, n.Wait.Addr)
-			}
-		}
+		addrs = s.table.refusedAddrs(s.clock.Now())
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs)

@@ -48,6 +48,7 @@ func (s *Server) deleteKV(r *remoting.Request, h *header.DeleteKVConfigRequest) 
 		s.roster.departed.forget(h.Key)
 		s.roster.changed.Send()
 		s.change(func(t *RouteTable) Effects { return t.forgetAbsent(h.Key) })
+		s.change(func(t *RouteTable) Effects { return t.forgetOwnerAddrs(h.Key) })
 	}
 	if err := s.kv.delete(h.Namespace, h.Key); err != nil {
 		return err

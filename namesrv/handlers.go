@@ -175,6 +175,10 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 		if errors.Is(err, errFenced) && r.Language != code.Go {
 			return r.OK(nil, nil) // what brokers in Java expect; ours act on the error
 		}
+		if refusal, ok := errors.AsType[*nameRefusal](err); ok {
+			refusal.reply(r)
+			return nil
+		}
 		return err
 	}
 	s.metrics.registrations.WithLabelValues("accepted").Inc()

@@ -112,6 +112,7 @@ func (l *listener) getClusterInfo(r *remoting.Request) error {
 	if err != nil {
 		return err
 	}
+	health = l.withOwnerIfAsked(health, r)
 	if _, asked := r.Ext(routeext.ListenersField); !asked || len(l.table.listeners) == 0 {
 		return r.OK(health, w.clusterInfo())
 	}

@@ -1,9 +1,11 @@
 package namesrv
 
 import (
+	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,9 +14,11 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/identity/record"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // This file applies identity.Name to registrations.
@@ -27,6 +31,8 @@ const (
 	maxOwners = 1 << 14
 	// A member that has been silent for 1/silentPart of its timeout no longer shows that its history lives.
 	silentPart = 3
+	// A refused broker claims its name with each heartbeat, so after maxClaimGap it has gone.
+	maxClaimGap = 30 * time.Second
 
 	reasonDispossessed Reason = "the name belongs to another history"
 )
@@ -38,7 +44,7 @@ type ownerNews struct {
 }
 
 func claimOf(id int64, addr string, r replicaInfo) identity.Claim {
-	return identity.Claim{ID: r.groupID, Addr: addr, Slave: id != masterID && r.id == 0}
+	return identity.Claim{ID: r.groupID, Addr: addr, Slave: id != masterID && r.id == 0, RefusedFor: r.refusedFor}
 }
 
 func (m *member) claim() identity.Claim { return claimOf(m.id, m.at.addr, m.replica) }
@@ -55,9 +61,38 @@ func (t *RouteTable) claimName(r *Registration, now time.Time, fx *Effects) erro
 	if n.Admits(c) {
 		return nil
 	}
-	return code.New(code.ControllerFencedMasterEpoch, "%s belongs to another broker group, seen at %v; "+
-		"it moves once that has been away for a minute, or with %v",
-		name, n.Owner.Addrs, cmdline.Build("mqadmin assignBrokerName -b %s -a %s", name, r.Addr))
+	if !c.Slave {
+		t.forgetRefused(now)
+		t.refused[r.Addr] = now
+	}
+	return &nameRefusal{owner: n.Owner.ID, cause: code.New(code.ControllerFencedMasterEpoch,
+		"%s belongs to another broker group, seen at %v; to replace that group with this one, run %v",
+		name, n.Owner.Addrs, cmdline.Build("mqadmin assignBrokerName -b %s -a %s", name, r.Addr))}
+}
+
+// refusedAddrs returns the brokers that are still claiming a name which they do not get.
+func (t *RouteTable) refusedAddrs(now time.Time) []string {
+	t.forgetRefused(now)
+	return slices.Collect(maps.Keys(t.refused))
+}
+
+func (t *RouteTable) forgetRefused(now time.Time) {
+	maps.DeleteFunc(t.refused, func(_ string, at time.Time) bool { return now.Sub(at) > maxClaimGap })
+}
+
+// nameRefusal is the error of a registration under a name that another history owns.
+type nameRefusal struct {
+	owner uint64
+	cause *code.Error
+}
+
+func (e *nameRefusal) Error() string { return e.cause.Error() }
+
+func (e *nameRefusal) Unwrap() error { return e.cause }
+
+func (e *nameRefusal) reply(r *remoting.Request) {
+	fields := rocketmq.WithFields(nil, routeext.RefusedFor, strconv.FormatUint(e.owner, 10))
+	r.Reply(e.cause.Code, e.cause.Remark, fields, nil)
 }
 
 func (t *RouteTable) presence(name string, against identity.Claim, now time.Time) (p identity.Presence) {
@@ -89,10 +124,6 @@ func (t *RouteTable) membersOf(name string) (all []*member) {
 
 // setOwner records the state of a name, and removes the members that it does not admit.
 func (t *RouteTable) setOwner(name string, n identity.Name, fx *Effects) {
-	if old, known := t.owners[name]; known { // A change of the wait alone is not written to the disk.
-		old.Wait = n.Wait
-		t.owners[name] = old
-	}
 	if reflect.DeepEqual(t.owners[name], n) {
 		return
 	}
@@ -103,6 +134,29 @@ func (t *RouteTable) setOwner(name string, n identity.Name, fx *Effects) {
 	t.news.changed = true
 	strangers := slices.DeleteFunc(t.membersOf(name), func(m *member) bool { return n.Admits(m.claim()) })
 	t.leave(strangers, reasonDispossessed, fx)
+}
+
+// forgetOwnerAddrs drops the addresses of an owner that is gone for good, so that no empty broker waits for them.
+func (t *RouteTable) forgetOwnerAddrs(name string) (fx Effects) {
+	if n, known := t.owners[name]; known && t.groups[name] == nil {
+		n.Owner.Addrs = nil
+		t.setOwner(strings.Clone(name), n, &fx)
+	}
+	return fx
+}
+
+// withOwnerIfAsked adds routeext.OwnerField to the header of an answer.
+func (l *listener) withOwnerIfAsked(h header.Appender, r *remoting.Request) header.Appender {
+	name, asked := r.Ext(routeext.OwnerField)
+	_, isRetired := l.kv.namespace(routeext.RetiredNamespace)[name]
+	if !asked || isRetired || l.name != "" { // The addresses belong to the network of the main listener.
+		return h
+	}
+	l.mu.Lock()
+	addrs := l.table.owners[name].Owner.Addrs
+	l.mu.Unlock()
+	text, _ := json.Marshal(addrs) // Strings always encode.
+	return rocketmq.WithFields(h, routeext.OwnerField, string(text))
 }
 
 // noteDisplacement reports two brokers with fixed roles that take one place from each other in turn. One

@@ -31,13 +31,14 @@ func TestStrangersStayOutOfTheOwnersRoute(t *testing.T) {
 	b.apply(b.table.Unregister(owner.Cluster, "a", owner.Addr))
 	check.Equal(t, "without the owner", b.refuses(ofGroup(8, replicaOf("a", 2, true, false))), true)
 
-	for second := 1; second <= 60; second++ {
+	for second := 1; second <= 600; second++ {
 		b.now = b.now.Add(time.Second)
 		b.table.news.changed = false
 		refused := b.refuses(ofGroup(8, replicaOf("a", 2, true, false)))
-		check.Equal(t, fmt.Sprint("refused in second ", second), refused, second < 60)
-		check.Equal(t, "the file is written", b.table.news.changed, !refused)
+		check.Equal(t, fmt.Sprint("refused in second ", second), refused, true)
+		check.Equal(t, "the file is written", b.table.news.changed, false)
 	}
+	b.join(owner)
 }
 
 func TestBrokerIsMadeAgainAfterItsHostHasVanished(t *testing.T) {

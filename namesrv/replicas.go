@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -23,6 +24,8 @@ type replicaInfo struct {
 	groupID   uint64 // 0 if it is unknown.
 	groupAddr string
 	standby   bool
+
+	refusedFor uint64 // See identity.Claim.
 }
 
 func readReplicaInfo(r *remoting.Request) (replicaInfo, error) {
@@ -34,12 +37,12 @@ func readReplicaInfo(r *remoting.Request) (replicaInfo, error) {
 			return info, code.New(code.InvalidParameter, "field %s is not a positive number", routeext.ReplicaID)
 		}
 	}
-	if text, ok := r.Ext(routeext.GroupID); ok {
-		var err error
-		info.groupID, err = strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			return info, code.New(code.InvalidParameter, "field %s is not a number", routeext.GroupID)
-		}
+	var err error
+	if info.groupID, err = readHistoryID(r, routeext.GroupID); err != nil {
+		return info, err
+	}
+	if info.refusedFor, err = readHistoryID(r, routeext.RefusedFor); err != nil {
+		return info, err
 	}
 	if text, ok := r.Ext(routeext.GroupAddress); ok {
 		if err := checkName(routeext.GroupAddress, text); err != nil {
@@ -53,6 +56,19 @@ func readReplicaInfo(r *remoting.Request) (replicaInfo, error) {
 	}
 	_, info.standby = r.Ext(routeext.Standby)
 	return info, nil
+}
+
+// readHistoryID returns identity.Unknown if the request lacks the field.
+func readHistoryID(r *remoting.Request, field string) (uint64, error) {
+	text, ok := r.Ext(field)
+	if !ok {
+		return identity.Unknown, nil
+	}
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, code.New(code.InvalidParameter, "field %s is not a number", field)
+	}
+	return id, nil
 }
 
 // takesTopicsOfReplica reports whether a replica's topics are the newest available. That happens

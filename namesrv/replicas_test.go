@@ -124,7 +124,7 @@ func (h withField) AppendFields(w *header.Writer) {
 func TestInvalidExtensionsAreRefused(t *testing.T) {
 	f := start(t, nil)
 	for value, name := range map[string]string{
-		"-1": routeext.ReplicaID, "x": routeext.ReplicaID, "-2": routeext.GroupID,
+		"-1": routeext.ReplicaID, "x": routeext.ReplicaID, "-2": routeext.GroupID, "-3": routeext.RefusedFor,
 		"host": routeext.GroupAddress, ";": routeext.GroupAddress, "a\n:1": routeext.GroupAddress,
 	} {
 		h := withField{registerHeader("a", 0, "a:1"), name, value}

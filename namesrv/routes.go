@@ -167,6 +167,7 @@ type RouteTable struct {
 
 	keyHolders keyHolders
 	owners     map[string]identity.Name // By broker name, present or not.
+	refused    map[string]time.Time     // By address, the last claim that was refused.
 	news       ownerNews
 
 	// listeners are the names of the named listeners. They are set before the first use and never
@@ -179,6 +180,7 @@ func NewRouteTable() *RouteTable {
 	return &RouteTable{
 		topics: map[string]*Topic{}, groups: map[string]*group{}, places: map[place][]*member{},
 		wiped: map[string]bool{}, keyHolders: keyHolders{}, owners: map[string]identity.Name{},
+		refused: map[string]time.Time{},
 	}
 }
 
@@ -186,7 +188,7 @@ func NewRouteTable() *RouteTable {
 var errFenced = code.New(code.ControllerFencedMasterEpoch,
 	"the brokerId is held by a broker of a newer master epoch")
 
-// Register adds or renews a member. The effects apply even when an error is returned; the error is a *code.Error.
+// Register adds or renews a member. The effects apply even when an error is returned; the error has a *code.Error.
 // Java: RouteInfoManager.registerBroker.
 func (t *RouteTable) Register(r *Registration, now time.Time) (Registered, Effects, error) {
 	var fx Effects

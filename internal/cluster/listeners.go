@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -33,7 +34,13 @@ func (c *Client) Listeners(ctx context.Context) (info *body.ClusterInfo, report 
 // ClusterInfoWith is ClusterInfo, and also asks for ext fields with JSON. It decodes those that the
 // name server knows into the pointers that fields has under their names.
 func (c *Client) ClusterInfoWith(ctx context.Context, fields map[string]any) (*body.ClusterInfo, error) {
-	r, err := c.Lookup(ctx, Request{Code: code.GetBrokerClusterInfo, Header: askFor(slices.Sorted(maps.Keys(fields)))})
+	return c.askClusterInfo(ctx, askFor(slices.Sorted(maps.Keys(fields))), fields)
+}
+
+func (c *Client) askClusterInfo(
+	ctx context.Context, question header.Appender, fields map[string]any,
+) (*body.ClusterInfo, error) {
+	r, err := c.Lookup(ctx, Request{Code: code.GetBrokerClusterInfo, Header: question})
 	info, err := Body[body.ClusterInfo](r, err)
 	if err != nil {
 		return nil, err
@@ -62,13 +69,16 @@ func (c *Client) RequireInside(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// DepartedBrokers returns the sorted addresses of a group's brokers that any name server has seen leave
-// within the last day. A name server that does not answer adds none.
+// DepartedBrokers returns the sorted addresses at which, as far as any name server knows, a group has had brokers:
+// those of the name's owner, and those that have left within the last day. A name server that does not answer
+// adds none.
 func (c *Client) DepartedBrokers(ctx context.Context, clusterName, name string) []string {
 	addrs := make([][]string, len(c.NameServers))
+	question := rocketmq.WithFields(askFor{routeext.HealthField}, routeext.OwnerField, name)
 	Parallel(c.NameServers, func(i int, addr string) {
 		var health routeext.Health
-		_, _ = c.At(addr).ClusterInfoWith(ctx, map[string]any{routeext.HealthField: &health})
+		_, _ = c.At(addr).askClusterInfo(ctx, question,
+			map[string]any{routeext.HealthField: &health, routeext.OwnerField: &addrs[i]})
 		for _, left := range health.Departed {
 			if left.Cluster == clusterName && left.Name == name && left.Addr != "" {
 				addrs[i] = append(addrs[i], left.Addr)

@@ -13,7 +13,8 @@ import (
 
 // TestName plays claims. Each is an id, then s for a slave, then + beside a living owner, = beside one that
 // was last heard before the first claim, and - once that owner has been silent for long. ! assigns the name.
-// With @, the claim comes from the address of 2. Each dot lets 20 s pass before it, and a second passes anyway.
+// With @, the claim comes from the address of 2, and with r it was refused for 1 before. Each dot lets 20 s pass
+// before it, and a second passes anyway.
 func TestName(t *testing.T) {
 	for name, c := range map[string]struct{ claims, admitted, reported string }{
 		"the first gets the name":            {"1 1+", "yy", "[]"},
@@ -27,15 +28,14 @@ func TestName(t *testing.T) {
 		"the owner hangs later":              {"1 2= 2+ 2-", "ynnn", "[2 2]"},
 		"the owner returns beside another":   {"1 2 1+ 1 1s 2", "yynnny", "[2 1 2 1 2 1]"},
 		"its disks return":                   {"1 2 1@+ 1s 1", "yynny", "[2 1 2 1 2 1]"},
-		"it returns at other addresses":      {"1 2 1+ 1 1. 1. 1.", "yynnnny", "[2 1 2 1 2 1 2 1 2 1]"},
+		"it returns at other addresses":      {"1 2 1+ 1 1. 1. 1. 1!", "yynnnnny", "[2 1 2 1 2 1 2 1 2 1]"},
 		"it returns at the last address":     {"1 2 1+ 1@", "yyny", "[2 1 2 1]"},
-		"the owner stays away":               {"1 2+ 2 2. 2. 2. 1+", "ynnnnyn", "[2 2 2 1 2 2 1]"},
-		"the owner restarts twice":           {"1 2+ 2 2. 2. 1 2.", "ynnnnyn", "[2 2 2 2]"},
-		"the owner hangs twice":              {"1 2+ 2 2. 2.+ 2.", "ynnnnn", "[2 2 2 2]"},
-		"the name server stands still":       {"1 2+ 2 2....", "ynnn", "[2 2]"},
-		"two strangers wait":                 {"1 2+ 3+ 2 2. 3 2. 2.", "ynnnnnnn", "[2 2 3 2 2]"},
-		"slaves break no wait":               {"1 2+ 2 2. 1s 2s+ 2. 2.", "ynnnynny", "[2 2 2 2 1 2]"},
-		"a slave waits in vain":              {"1 2+ 2s 2s. 2s. 2s.", "ynnnnn", "[2 2 2 2]"},
+		"the owner stays away":               {"1 2+ 2 2. 2. 2. 1", "ynnnnny", "[2 2 2 2]"},
+		"a forgotten stranger comes first":   {"2r 2r. 1", "nny", "[2 2]"},
+		"its slave comes first":              {"2sr 2 1", "nny", "[2 2]"},
+		"it comes after the owner has left":  {"1 2r", "yn", "[2]"},
+		"a refused slave makes no stranger":  {"1 2s+ 2sr+ 2", "ynny", "[2 2]"},
+		"a forgotten stranger is chosen":     {"2r 2! 2r 1", "nyyn", "[2 1]"},
 		"a stranger gets an old address":     {"2 1+ 1@", "ynn", "[1]"},
 		"an order outlasts a returning disk": {"1 2 1+ 2! 1@", "yynyn", "[2 1 1]"},
 		"the displaced owner is remembered":  {"1 2 1 2", "yyyy", "[2 1]"},
@@ -54,6 +54,9 @@ func TestName(t *testing.T) {
 			claim := Claim{ID: uint64(word[0] - '0'), Addr: word[:1], Slave: strings.Contains(word, "s")}
 			if strings.Contains(word, "@") {
 				claim.Addr = "2"
+			}
+			if strings.Contains(word, "r") {
+				claim.RefusedFor = 1
 			}
 			owner := map[byte]Presence{
 				'+': {true, now}, '=': {true, time.Unix(10, 0)}, '-': {false, time.Unix(10, 0)},
@@ -77,6 +80,9 @@ func TestNameStaysSoundUnderAnyClaims(t *testing.T) {
 	for i := range 5000 {
 		before, text := n, fmt.Sprint(n)
 		c := Claim{ID: rng.Uint64N(60), Addr: fmt.Sprint(rng.IntN(30)), Slave: rng.IntN(3) == 0}
+		if rng.IntN(4) == 0 {
+			c.RefusedFor = rng.Uint64N(60)
+		}
 		living := rng.IntN(2) == 0
 		if rng.IntN(40) == 0 {
 			n.Assign(c.Addr)

@@ -5,15 +5,8 @@ import (
 	"time"
 )
 
-const (
-	// maxRemembered bounds the former owners of a name, and its strangers. The newest ones are kept.
-	maxRemembered = 16
-	// Vacancy is how long a stranger must be the only claimant of a name before it gets it.
-	Vacancy = time.Minute
-	// maxClaimGap bounds the time between two claims of one wait. A refused broker claims with each heartbeat,
-	// so after a longer gap either it or the name server has been away.
-	maxClaimGap = Vacancy / 2
-)
+// maxRemembered bounds the former owners of a name, and its strangers. The newest ones are kept.
+const maxRemembered = 16
 
 // Name is what a name server remembers of a broker name. No id is in it twice. Its methods do not modify
 // the slices, so a copy stays as it is.
@@ -21,28 +14,15 @@ type Name struct {
 	Owner History `json:"owner"`
 	// Former have lost the name while they were absent. The earliest comes first.
 	Former []History `json:"former,omitempty"`
-	// Strangers get the name only by Assign, or after Vacancy.
+	// Strangers do not get the name by the owner's absence, however long that is. Assign gives it to one.
 	Strangers []Stranger `json:"strangers,omitempty"`
-	// Wait is not stored, because a name server that was down cannot know that the owner has stayed away.
-	Wait Wait `json:"-"`
 }
-
-// Wait is an unbroken series of claims by one stranger, during which no other history has shown itself.
-type Wait struct {
-	Claim       // The latest one.
-	first, last time.Time
-}
-
-// Lasts reports whether the stranger is still claiming the name.
-func (w Wait) Lasts(now time.Time) bool { return now.Sub(w.last) <= maxClaimGap }
 
 // Stranger is a history that was seen beside the living owner of a name, or that an operator has ruled out.
 type Stranger struct {
 	History
 	// Returned means that it has owned the name before.
 	Returned bool `json:"returned,omitempty"`
-	// RuledOut means that an operator has assigned the name to another history, which no wait overrides.
-	RuledOut bool `json:"ruledOut,omitempty"`
 	// doubtedSince is the time of its first claim, until the owner is known to have lived after that.
 	doubtedSince time.Time
 }
@@ -53,6 +33,8 @@ type Claim struct {
 	Addr string
 	// Slave means that the broker has a fixed role in which it takes no sends.
 	Slave bool
+	// RefusedFor is the owner for whose sake this name server has last refused the broker, or Unknown.
+	RefusedFor uint64
 }
 
 // Presence describes the owner's registered brokers, apart from one at the address of the claim. Its slaves
@@ -74,11 +56,9 @@ func (n *Name) Admits(c Claim) bool {
 // Claim records a registration, after which Admits decides on it. It returns the histories to report.
 func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 	claimant := History{ID: c.ID, Addrs: []string{c.Addr}}
+	n.recall(c)
 	former := n.former(c.ID)
 	stranger := n.stranger(c.ID)
-	if isBroken := owner.Living || c.ID != n.Wait.ID; isBroken && !c.Slave {
-		n.Wait = Wait{}
-	}
 	switch {
 	case c.ID == Unknown:
 		return nil
@@ -88,12 +68,12 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 	case former >= 0 && owner.Living:
 		n.Strangers = remember(n.Strangers, Stranger{History: n.Former[former], Returned: true})
 		n.Former = slices.Concat(n.Former[:former], n.Former[former+1:])
-		met = n.claimAgain(len(n.Strangers)-1, c, owner, now)
+		met = n.claimAgain(len(n.Strangers)-1, c, owner)
 	case former >= 0:
 		met = append(slices.Clone(n.Former[former+1:]), n.Owner)
 		n.pass(n.Former[former])
 	case stranger >= 0:
-		met = n.claimAgain(stranger, c, owner, now)
+		met = n.claimAgain(stranger, c, owner)
 	case !owner.Living:
 		n.pass(claimant)
 	case c.Slave: // Its master decides whether the history is a stranger.
@@ -105,19 +85,27 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 	return met
 }
 
+// recall restores what a name server has lost with its files, from a broker that it has refused before.
+func (n *Name) recall(c Claim) {
+	if !Differ(c.ID, c.RefusedFor) {
+		return
+	}
+	if n.Owner.ID == Unknown {
+		n.Owner = History{ID: c.RefusedFor}
+	} else if c.Slave { // Its master decides whether the history is a stranger.
+		return
+	}
+	if c.ID != n.Owner.ID && n.former(c.ID) < 0 && n.stranger(c.ID) < 0 {
+		n.Strangers = remember(n.Strangers, Stranger{History: History{ID: c.ID}})
+	}
+}
+
 // claimAgain takes a further claim of a stranger. A host can fail without closing its connections, so
 // an owner may have seemed to live at the first claim although it was gone.
-func (n *Name) claimAgain(i int, c Claim, owner Presence, now time.Time) (met []History) {
+func (n *Name) claimAgain(i int, c Claim, owner Presence) (met []History) {
 	n.Strangers = slices.Clone(n.Strangers)
 	s := &n.Strangers[i]
-	if !owner.Living && !c.Slave && !s.RuledOut {
-		if !n.Wait.Lasts(now) {
-			n.Wait.first = now
-		}
-		n.Wait = Wait{Claim: c, first: n.Wait.first, last: now}
-	}
-	hasWaited := n.Wait.last.Sub(n.Wait.first) >= Vacancy
-	if s.Returned || hasWaited {
+	if s.Returned {
 		met = append(met, n.Owner)
 	}
 	silentSinceClaim := !owner.Heard.IsZero() && !owner.Heard.After(s.doubtedSince)
@@ -130,7 +118,7 @@ func (n *Name) claimAgain(i int, c Claim, owner Presence, now time.Time) (met []
 	// disks of a former owner return one by one.
 	isElsewhere := func(addr string) bool { return addr != c.Addr }
 	isReplaced := s.Returned && !c.Slave && !owner.Living && !slices.ContainsFunc(n.Owner.Addrs, isElsewhere)
-	if wasGone || hasWaited || isReplaced {
+	if wasGone || isReplaced {
 		n.pass(s.History)
 	}
 	return met
@@ -141,7 +129,6 @@ func (n *Name) pass(to History) {
 	n.Former = slices.DeleteFunc(remember(n.Former, n.Owner), func(h History) bool { return h.ID == to.ID })
 	n.Strangers = slices.DeleteFunc(slices.Clone(n.Strangers), func(s Stranger) bool { return s.ID == to.ID })
 	n.Owner = to
-	n.Wait = Wait{}
 }
 
 // histories returns all that the name remembers, after it has made them its own to modify.
@@ -182,7 +169,7 @@ func (n *Name) Assign(addr string) bool {
 		n.Strangers = remember(n.Strangers, Stranger{History: h})
 	}
 	for i := range n.Strangers {
-		n.Strangers[i] = Stranger{History: n.Strangers[i].History, RuledOut: true}
+		n.Strangers[i] = Stranger{History: n.Strangers[i].History}
 	}
 	n.Former = nil
 	return true

@@ -1,6 +1,8 @@
 package clustercmd
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -28,12 +30,13 @@ func swapBroker(t *testing.T, secret, heartbeatMs string) (_ *daily, assign stri
 	return d, assign
 }
 
-func TestAnOverlappingReplacementGetsTheNameAfterAMinute(t *testing.T) {
+func TestAnOverlappingReplacementGetsTheNameOnlyByTheCommand(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		d, _ := swapBroker(t, "", "1000")
-		time.Sleep(55 * time.Second)
+		d, assign := swapBroker(t, "", "1000")
+		time.Sleep(3 * time.Minute)
 		d.expect("topic create T", 1)
-		time.Sleep(10 * time.Second)
+		d.mqadmin(assign)
+		d.AwaitRoute("a")
 		d.expect("topic create T", 0)
 		d.expect("status", 0, "CastorSecondHistory", "!NotReady")
 		d.mqadmin("dismissConflicts")
@@ -66,5 +69,63 @@ func TestASuperUserAssignsANameWhileNoBrokerIsRegistered(t *testing.T) {
 		d.AwaitRoute("a")
 		d.mqadmin("dismissConflicts")
 		d.expect("status", 0, "!CastorSecondHistory")
+	}
+}
+
+// restartNameServer restarts it at its address, with the folder of a file.
+func (d *daily) restartNameServer(kvConfigPath string) {
+	s := d.NameServer
+	d.Crash(s)
+	_, s.Conf["listenPort"], _ = strings.Cut(s.Addr, ":")
+	s.Conf["kvConfigPath"] = kvConfigPath
+	d.Restart(s)
+}
+
+func TestANameServerWithoutItsFilesLearnsOfAStrangerAgain(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		d, _ := swapBroker(t, "", "1000")
+		owner, stranger := d.Brokers[0], d.Brokers[1]
+		d.Crash(stranger)
+		d.restartNameServer(filepath.Join(t.TempDir(), "kv.json"))
+		d.Restart(stranger)
+		time.Sleep(5 * time.Second)
+		d.expect("topic create T", 1)
+		d.Restart(owner)
+		d.AwaitRoute("a")
+		d.expect("topic create T", 0)
+
+		d.Crash(owner)
+		d.mqadmin("assignBrokerName -b a -a " + stranger.Addr)
+		d.AwaitRoute("a")
+		d.restartNameServer(filepath.Join(t.TempDir(), "kv.json"))
+		d.AwaitRoute("a") // It has forgotten that it was refused.
+	})
+}
+
+func TestAnEmptyBrokerFoundsNoSecondGroupWhileTheOwnerIsAway(t *testing.T) {
+	for _, ownerReturns := range []bool{true, false} {
+		simnet.InVirtualTime(t, func(t *testing.T) {
+			d := &daily{shell: start(t, testcluster.Options{Controllers: 1, Brokers: 1, FixedPorts: true})}
+			name := d.Brokers[0].Conf["brokerName"]
+			d.AwaitRoute(name)
+			time.Sleep(time.Second)
+			owner, controller := d.Brokers[0], d.Quorum[0]
+			d.Crash(owner, controller)
+			d.restartNameServer(d.NameServer.Conf["kvConfigPath"])
+			check.NoError(t, os.RemoveAll(controller.Conf["controllerStorePath"]))
+			d.Restart(controller)
+			empty := d.AddBroker(nil)
+			time.Sleep(time.Minute)
+			d.expect("topic create T", 1)
+			want := owner
+			if ownerReturns {
+				d.Restart(owner)
+			} else {
+				want = empty
+				d.mqadmin("deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k " + name)
+			}
+			check.Equal(t, "the master", d.AwaitMaster(""), want.Addr)
+			d.AwaitRoute(name)
+		})
 	}
 }

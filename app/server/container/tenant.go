@@ -143,7 +143,9 @@ func (c *Container) serve(ctx context.Context, t *tenant) error {
 		return err
 	}
 	defer member.Stop()
-	b, err := broker.New(cfg, broker.Options{Log: t.log, FS: c.opts.FS, Clock: c.opts.Clock})
+	b, err := broker.New(cfg, broker.Options{
+		Log: t.log, FS: c.opts.FS, Clock: c.opts.Clock, MarkFile: mounts.MarkFile(cfg),
+	})
 	if err != nil {
 		return err
 	}

@@ -98,7 +98,9 @@ func serveBroker(ctx context.Context, d *daemon, cfg *conf.Broker, started func(
 		keep.Keep = time.Duration(cfg.PortKeeperMillis) * time.Millisecond
 	}
 	ports := portkeeper.NewPorts(keep, log.Named("portkeeper"))
-	b, err := broker.New(cfg, broker.Options{Log: log.Logger, FS: d.fs, Clock: d.clock, Ports: ports})
+	b, err := broker.New(cfg, broker.Options{
+		Log: log.Logger, FS: d.fs, Clock: d.clock, Ports: ports, MarkFile: mounts.MarkFile(cfg),
+	})
 	if err != nil {
 		return err
 	}

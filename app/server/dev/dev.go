@@ -54,7 +54,8 @@ type Options struct {
 
 // Cluster is a running cluster.
 type Cluster struct {
-	Names       string    // The address of the name server.
+	Names       string // The address of the name server.
+	NameServer  *Server
 	Controllers []string  // The addresses of the controllers.
 	Quorum      []*Server // The controllers, in the order of their first start.
 	Brokers     []*Server
@@ -183,6 +184,7 @@ func (c *Cluster) startNameServer() error {
 	}, c.options.NamesKeys)
 	err := c.StartAgain(s)
 	c.Names = s.Addr
+	c.NameServer = s
 	return err
 }
 

@@ -2,6 +2,7 @@
 //
 // At each start, a server notes on another disk which mounts lead to its data folder. If the data
 // is absent at a later start, the note tells a missing disk from a deleted store or a new disk.
+// A replica also keeps there which stores it has held.
 package mounts
 
 import (
@@ -44,6 +45,18 @@ func GuardNamesrv(cfg *conf.Namesrv, log *zap.Logger) error {
 // The witness is a file that the server keeps in it. Guard must precede every write to the folder.
 func Guard(witness string, log *zap.Logger) error {
 	return guard{folders: noteFolders(), locate: locate, log: log}.run(witness)
+}
+
+// MarkFile returns the path among the notes at which a broker keeps its identity.Mark, or "" if there is none. It
+// does not depend on the path of the store, which is what the mark guards.
+func MarkFile(cfg *conf.Broker) string {
+	name := "broker-" + NoteName(fmt.Sprint(cfg.BrokerClusterName, "#", cfg.BrokerName, "#", cfg.ListenPort))
+	for _, folder := range noteFolders() {
+		if os.MkdirAll(folder, 0o700) == nil && checkOwner(folder) == nil {
+			return filepath.Join(folder, name)
+		}
+	}
+	return ""
 }
 
 // NoteName returns the name of the note for a witness with an absolute path.

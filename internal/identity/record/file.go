@@ -62,10 +62,11 @@ type Writer struct {
 
 // NewWriter returns a Writer that stores what content returns.
 func NewWriter(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger, content func() any) *Writer {
-	return &Writer{
-		clock: clk, log: log, save: func() error { return Save(fsys, path, content()) },
-		wake: lifecycle.NewSignal(), dirty: lifecycle.NewSignal(),
-	}
+	return newWriter(clk, log, func() error { return Save(fsys, path, content()) })
+}
+
+func newWriter(clk clock.Clock, log *zap.Logger, save func() error) *Writer {
+	return &Writer{clock: clk, log: log, save: save, wake: lifecycle.NewSignal(), dirty: lifecycle.NewSignal()}
 }
 
 // Changed has the file written soon.

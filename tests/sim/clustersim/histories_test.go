@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -211,7 +210,7 @@ func (h *histories) bootWithoutDisks(count int, lead time.Duration) {
 }
 
 // returnBesideSecondMaster lets the original history claim its name while the master of a second one
-// still runs. When that host has its disk too, the original must get the name without a vacancy.
+// still runs. When that host has its disk too, the original must get the name without a command.
 func (h *histories) returnBesideSecondMaster() {
 	all := slices.Concat(h.quorum, h.brokers)
 	h.kill(all...)
@@ -344,8 +343,6 @@ func (h *histories) isRouted(v *server) bool {
 
 // awaitResumption requires the routed master to acknowledge a message that all replicas then hold.
 func (h *histories) awaitResumption() bool {
-	// A second history may have had the name.
-	h.await(identity.Vacancy, func() bool { return h.isRouted(h.brokers[0]) })
 	resumed := h.await(recoveryTime, func() bool {
 		before := len(h.original)
 		h.produce(time.Millisecond)

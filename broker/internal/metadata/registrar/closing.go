@@ -29,6 +29,7 @@ type closings struct {
 // That needs no write to the log, so it also works in a group that is full or short of replicas.
 func (s *nameServer) newRequestLocked(role Role, read func() []*body.TopicConfig) *request {
 	req := s.r.newRequest(role, read)
+	req.refusedFor = s.r.opts.Refusals.Owner(s.addr, req.claimant())
 	req.version.Counter += s.closings.changes // A name server skips the topics of a version that it knows.
 	for name, inForce := range *s.closings.own.Load() {
 		if t, has := req.topics[name]; has && inForce {

@@ -5,12 +5,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster/paging"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -71,6 +73,7 @@ func (s *nameServer) sendLocked(req *request) (reply *remoting.Reply, err error)
 	pages := req.split(s.pageTopicsLocked(req))
 	for i, p := range pages {
 		if reply, err = s.call(code.RegisterBroker, p.request, p.data); err != nil {
+			s.noteRefusal(req, reply)
 			return nil, err
 		}
 		if _, staged := reply.Ext(routeext.Staged); i == 0 && len(pages) > 1 && req.complete && !staged {
@@ -80,7 +83,19 @@ func (s *nameServer) sendLocked(req *request) (reply *remoting.Reply, err error)
 		}
 	}
 	s.sentVersion = req.version
+	s.r.opts.Refusals.Set(s.addr, req.claimant(), identity.Unknown)
 	return reply, nil
+}
+
+// noteRefusal remembers the owner of the broker name, if the reply to a failed registration states one.
+func (s *nameServer) noteRefusal(req *request, reply *remoting.Reply) {
+	if reply == nil {
+		return
+	}
+	text, _ := reply.Ext(routeext.RefusedFor)
+	if owner, err := strconv.ParseUint(text, 10, 64); err == nil {
+		s.r.opts.Refusals.Set(s.addr, req.claimant(), owner)
+	}
 }
 
 // pageTopicsLocked returns the most topics that one page of a request may have.

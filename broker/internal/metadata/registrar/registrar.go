@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -83,9 +84,11 @@ type Options struct {
 	BoundPort int
 	// PageTopics limits the topics of one request. Zero means paging.MaxRows.
 	PageTopics int
-	Client     *remoting.Client
-	Clock      clock.Clock
-	Log        *zap.Logger
+	// Refusals may be nil.
+	Refusals *record.Refusals
+	Client   *remoting.Client
+	Clock    clock.Clock
+	Log      *zap.Logger
 }
 
 // Registrar registers one broker. It is safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strconv"
 
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -15,7 +16,7 @@ type request struct {
 	header.RegisterBrokerRequest
 	complete, renewal, standby bool
 	replicaID                  int64
-	groupID                    uint64
+	groupID, refusedFor        uint64
 	groupAddr                  string
 
 	namedAddrs, namedGroupAddrs string
@@ -130,6 +131,9 @@ func (q *request) AppendFields(w *header.Writer) {
 	if q.groupID != 0 {
 		w.String(routeext.GroupID, strconv.FormatUint(q.groupID, 10))
 	}
+	if q.refusedFor != 0 {
+		w.String(routeext.RefusedFor, strconv.FormatUint(q.refusedFor, 10))
+	}
 	if q.groupAddr != "" {
 		w.String(routeext.GroupAddress, q.groupAddr)
 	}
@@ -139,6 +143,10 @@ func (q *request) AppendFields(w *header.Writer) {
 	if q.namedGroupAddrs != "" {
 		w.String(routeext.NamedGroupAddresses, q.namedGroupAddrs)
 	}
+}
+
+func (q *request) claimant() record.Claimant {
+	return record.Claimant{Name: q.BrokerName, Group: q.groupID}
 }
 
 func (q *request) body() []byte {

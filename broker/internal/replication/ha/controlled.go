@@ -52,6 +52,7 @@ func newControlled(cfg Config) (Mode, error) {
 		return nil, err
 	}
 	c := &Controlled{roles: newRoles(cfg), haPort: l.Addr().(*net.TCPAddr).Port}
+	c.loadGroup()
 	c.assigned.Store(&replica.Role{})
 	c.address.Store(&Address{})
 	c.aside.wake = lifecycle.NewSignal()
@@ -106,7 +107,7 @@ func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg.Peers = c.repairPeers
 	cfg.HAAddr = c.findPort
 	cfg.CaughtUp = c.member.CaughtUp
-	cfg.OfGroup = func() bool { return c.member.GroupID() != 0 && c.member.CheckGroup() == nil }
+	cfg.OfGroup = func() bool { return c.member.GroupID() != 0 && c.checkStore() == nil }
 	cfg.ID = c.member.ID
 	cfg.Life = c.member.Life
 	cfg.Listener = l
@@ -182,18 +183,18 @@ func (c *Controlled) mayRegister(r *Role) bool {
 		return false
 	}
 	hasMasterOrLog := r.Master != 0 || c.cfg.Store.Log.End() > 0
-	return hasMasterOrLog && c.member.CheckGroup() == nil
+	return hasMasterOrLog && c.checkStore() == nil
 }
 
 // AwaitsRole reports whether this store is of a replica of the group, to which no controller has given a role yet.
-func (c *Controlled) AwaitsRole() bool { return c.member.AwaitsRole() && c.member.CheckGroup() == nil }
+func (c *Controlled) AwaitsRole() bool { return c.member.AwaitsRole() && c.checkStore() == nil }
 
 // ReplicaID implements Mode.
 func (c *Controlled) ReplicaID() int64 { return c.member.ID() }
 
 // CheckHealth implements Mode.
 func (c *Controlled) CheckHealth() error {
-	err := cmp.Or(c.cfg.Store.Ill(), c.member.CheckGroup(), c.node.Diverged(), c.cfg.Protection.Exposed())
+	err := cmp.Or(c.cfg.Store.Ill(), c.checkStore(), c.node.Diverged(), c.cfg.Protection.Exposed())
 	if err != nil || c.node.Able() {
 		return err
 	}
@@ -203,7 +204,15 @@ func (c *Controlled) CheckHealth() error {
 // CheckGroup implements Mode.
 func (c *Controlled) CheckGroup() error {
 	onProbation := c.probation.check(func() bool { return c.member.Compared() || c.node.Hears() })
-	return cmp.Or(c.member.CheckGroup(), onProbation)
+	return cmp.Or(c.checkStore(), onProbation)
+}
+
+// checkStore returns an error if the store is another group's. The marks decide until the controllers have.
+func (c *Controlled) checkStore() error {
+	if c.member.Compared() {
+		return c.member.CheckGroup()
+	}
+	return cmp.Or(c.member.CheckGroup(), c.cfg.Marks.Doubt())
 }
 
 // ElectsByHeartbeats is that of member.Member.
@@ -285,6 +294,9 @@ func (c *Controlled) OtherGroup() uint64 {
 // ObserveGroup implements election.Observer.
 func (c *Controlled) ObserveGroup(g *election.Membership) {
 	c.stated.Store(g.Group)
+	if g.Group == c.member.GroupID() {
+		c.cfg.Marks.Hold(g.Group)
+	}
 	if identity.Differ(c.member.GroupID(), g.Group) {
 		c.cfg.Met(identity.Met(c.cfg.Conf().BrokerName, g.Group, slices.Sorted(maps.Values(g.Members))...))
 	}

@@ -41,8 +41,8 @@ func (l *roles) groupRecord() groupRecord { return *cmp.Or(l.fixedGroup.saved.Lo
 // GroupID implements Mode.
 func (l *roles) GroupID() uint64 { return l.groupRecord().Group }
 
-// loadGroup reads the file. A store without a log has no history, and one that has left controller mode
-// keeps the id that it had there.
+// loadGroup reads the file, and compares it with the marks. A store without a log has no history, and one
+// that has left controller mode keeps the id that it had there.
 func (l *roles) loadGroup() {
 	if l.cfg.Store.Log.End() == 0 {
 		return
@@ -57,6 +57,7 @@ func (l *roles) loadGroup() {
 		r.Group = former.Known.Group
 	}
 	l.fixedGroup.saved.Store(&r)
+	l.cfg.Marks.Compare(r.Group)
 }
 
 // saveGroup puts an id, a master and further slaves into force once they are durable. Callers repeat it.
@@ -76,11 +77,16 @@ func (l *roles) saveGroup(id uint64, master string, slaves ...int64) {
 	l.fixedGroup.failing = err != nil
 }
 
-// saveOwnGroup is saveGroup for a master, which draws an id if it has none.
+// saveOwnGroup is saveGroup for a master, which draws an id if it has none. A broker that has never had a slave
+// gets no marks, so it may be renamed, or run on several stores in turn.
 func (l *roles) saveOwnGroup(slaves ...int64) {
 	id := l.GroupID()
 	if id == identity.Unknown {
 		id = identity.Draw()
+	}
+	if len(slaves) > 0 || l.cfg.Marks.Exist() {
+		l.cfg.Marks.Hold(id)
+		_ = l.cfg.Marks.Flush() // The marks must know a new id before the store has it. Their Run reports a failure.
 	}
 	l.saveGroup(id, l.cfg.Addr, slaves...)
 }

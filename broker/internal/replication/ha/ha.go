@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/identity"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
 )
@@ -95,6 +96,8 @@ type Config struct {
 	HasWaitingReaders func() bool
 	// Met records a broker or a group of another history. It does not block.
 	Met func(identity.Conflict)
+	// Marks tie this broker to its store.
+	Marks *record.Marks
 	// SaveLost is that of replica.Config.
 	SaveLost func(ctx context.Context, from int64)
 	// Crowded is that of member.Config and replica.Config.

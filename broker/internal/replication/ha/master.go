@@ -53,6 +53,9 @@ func newMaster(cfg Config) (_ Mode, err error) {
 	}
 	m := &Master{Standalone: Standalone{newRoles(cfg)}, bound: make(chan net.Listener, 1)}
 	m.loadGroup()
+	if err := cfg.Marks.Doubt(); err != nil { // No other server can judge the store of a master.
+		return nil, err
+	}
 	m.saveOwnGroup()
 	m.followers, err = m.savedFollowers()
 	if err != nil {

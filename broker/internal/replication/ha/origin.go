@@ -198,6 +198,7 @@ func (s *Slave) checkOrigin(ctx context.Context, addr string) {
 	}
 	s.mismatch.Store(s.explain(c, addr))
 	s.masterGroup.Store(c.other.Group)
+	s.cfg.Marks.Settle()
 	s.probation.end()
 }
 
@@ -231,7 +232,7 @@ func (s *Slave) checkStore() error {
 	if m := s.mismatch.Load(); m != nil && m.foreign {
 		return m.reason
 	}
-	return nil
+	return s.cfg.Marks.Doubt()
 }
 
 // CheckGroup implements Mode.

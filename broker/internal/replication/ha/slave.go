@@ -115,6 +115,9 @@ func (s *Slave) findMaster(ctx context.Context) {
 
 // step brings the role in line with the state of the master.
 func (s *Slave) step(ctx context.Context) error {
+	if s.node.Hears() { // With haMasterAddress, no origins may have been compared.
+		s.cfg.Marks.Settle()
+	}
 	absence := s.askMaster(ctx)
 	present := absence == nil
 	if ctx.Err() != nil {
@@ -160,6 +163,7 @@ func (s *Slave) askMaster(ctx context.Context) error {
 	if s.node.Hears() {
 		s.followed.Store(true)
 		if id := s.masterGroup.Load(); id != identity.Unknown && s.mismatch.Load() == nil {
+			s.cfg.Marks.Hold(id)
 			s.saveGroup(id, s.masterAddr)
 		}
 		return nil
@@ -203,7 +207,7 @@ func (s *Slave) CheckHealth() error {
 	if m := s.mismatch.Load(); m != nil {
 		return m.reason
 	}
-	return cmp.Or(s.node.Diverged(), s.cfg.Store.Ill())
+	return cmp.Or(s.cfg.Marks.Doubt(), s.node.Diverged(), s.cfg.Store.Ill())
 }
 
 // Replicated returns true.
