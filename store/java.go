@@ -58,7 +58,8 @@ func CheckTakeOver(cfg Config, fsys vfs.FS) error {
 		return err
 	}
 	dirs, _ := cfg.LogDirs()
-	return takeover.Check(cfg.closedDir(fsys), cfg.stateFile(), dirs, services)
+	expiredMs := time.Now().Add(-cfg.Retention.Keep).UnixMilli()
+	return takeover.Check(cfg.closedDir(fsys), cfg.stateFile(), dirs, expiredMs, services)
 }
 
 // JavaImportDeferred reports whether the last master of this log was a Java broker.

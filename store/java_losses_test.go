@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -86,4 +87,26 @@ func TestStoreThatWasTakenOverOnlyWarns(t *testing.T) {
 	check.Equal(t, "refused", errors.Is(CheckTakeOver(cfg, vfs.OS{}), unsupported.ErrLosses), true)
 	problems := strings.Join(check.Must(Inspect(cfg, vfs.OS{}, nil)).Problems, "\n")
 	check.Equal(t, "the inspection names the topic", strings.Contains(problems, `topic "Tiered"`), true)
+}
+
+func TestTakeOverMissesTheDiskWithTheOldestSegments(t *testing.T) {
+	dir, _ := unpack(t, "java-v5")
+	cfg := goldenConfig(dir)
+	cfg.DespiteLosses = false
+	cfg.Retention.Keep = 100 * 365 * 24 * time.Hour
+	disk, first := t.TempDir(), fmt.Sprintf("%020d", 0)
+	cfg.ReadOnlyCommitLogDirs = []string{disk}
+	cfg.MoreCommitLogDirs = []string{disk}
+	check.NoError(t, CheckTakeOver(cfg, vfs.OS{})) // A disk that was added has no segment yet.
+
+	unmounted := filepath.Join(t.TempDir(), first)
+	check.NoError(t, os.Rename(filepath.Join(cfg.CommitLogDir, first), unmounted))
+	refusal := fmt.Sprint(CheckTakeOver(cfg, vfs.OS{}))
+	check.Equal(t, refusal, strings.Contains(refusal, "has no file in ["+disk+"]"), true)
+
+	expired, accepted := cfg, cfg
+	expired.Retention.Keep = time.Millisecond
+	accepted.DespiteLosses = true
+	noErrors(t, CheckTakeOver(expired, vfs.OS{}), CheckTakeOver(accepted, vfs.OS{}))
+	noErrors(t, os.Rename(unmounted, filepath.Join(disk, first)), CheckTakeOver(cfg, vfs.OS{}))
 }

@@ -16,9 +16,11 @@ import (
 )
 
 // Check returns an error if a take-over of the store in dir would hide data. It only reads.
-// services checks the files of the services. A store that Castor was the last to use always passes.
+// Segments that ended before expiredMs may have been deleted by their age. services checks the files of
+// the services. A store that Castor was the last to use always passes.
 func Check(
-	dir *layout.Dir, stateFile string, logDirs []string, services func(metadata []state.Change, logStart int64) error,
+	dir *layout.Dir, stateFile string, logDirs []string, expiredMs int64,
+	services func(metadata []state.Change, logStart int64) error,
 ) error {
 	_, noState := vfs.OS{}.Stat(stateFile)
 	opened := dir.HasFile(layout.CheckpointFile) || dir.HasFile("config", importNotice) || noState == nil
@@ -30,11 +32,12 @@ func Check(
 	filesErr := losses.AddFiles(dir.FS, dir.Root)
 	err := errors.Join(losses.Refusal(), importErr, filesErr)
 	var start int64
-	if _, paths := layout.CommonFileSize(dir.FS, logDirs...); len(paths) > 0 {
+	_, paths := layout.CommonFileSize(dir.FS, logDirs...)
+	if len(paths) > 0 {
 		start, _ = strconv.ParseInt(filepath.Base(paths[0]), 10, 64)
 	}
 	if start > 0 { // Otherwise the log has the end of every queue.
-		err = errors.Join(err, checkBatchQueues(dir.FS, dir.Root))
+		err = errors.Join(err, checkBatchQueues(dir.FS, dir.Root), checkLogDirs(dir.FS, logDirs, paths[0], expiredMs))
 	}
 	if err := errors.Join(err, services(changes, start)); err != nil {
 		return fmt.Errorf("cannot take over the store %s: %w", dir.Root, err)

@@ -3,6 +3,7 @@ package compact
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -28,7 +30,7 @@ func checkJavaTopic(fsys vfs.FS, root, name string, logStart int64) error {
 	dir := filepath.Join(root, javaDir, javaLogDir, name)
 	folders, failures := fsys.ReadDir(dir)
 	if errors.Is(failures, fs.ErrNotExist) {
-		return nil
+		return checkAllInLog(fsys, root, name, logStart, dir)
 	}
 	for _, folder := range folders {
 		id, err := strconv.ParseUint(folder.Name(), 10, 31)
@@ -45,6 +47,24 @@ func checkJavaTopic(fsys vfs.FS, root, name string, logStart int64) error {
 		failures = errors.Join(failures, err)
 	}
 	return failures
+}
+
+// checkAllInLog fails if messages of a topic have left the log, although the folder for their survivors is missing.
+// Java creates that folder with the topic's first message (CompactionStore).
+func checkAllInLog(fsys vfs.FS, root, name string, logStart int64, missing string) error {
+	dir := filepath.Join(root, "consumequeue", name)
+	queues, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, q := range queues {
+		path := filepath.Join(dir, q.Name())
+		if files, _ := fsys.ReadDir(path); len(files) > 0 && firstInLog(fsys, path, logStart) > 0 {
+			return fmt.Errorf("the folder %s is missing, which alone has the older messages of the compacted topic %s; "+
+				"restore it, or set %s=true to go on without them", missing, name, unsupported.OverrideKey)
+		}
+	}
+	return err
 }
 
 // firstInLog returns the first offset of the consume queue in dir whose message the log still has. It
