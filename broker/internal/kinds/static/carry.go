@@ -17,13 +17,16 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/kind/waiting"
 	"github.com/castor-mq/castor/broker/internal/shipment"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/removal"
 	"github.com/castor-mq/castor/store/state"
@@ -174,8 +177,8 @@ func (s *Service) carry(ctx context.Context, term *journal.Term, topic string, q
 			}
 		} else {
 			offset, failure = s.ship(ctx, term, q, offset, receiver)
-			if failure != nil && !s.isFinal(ctx, v, queueID-firstOutbox, failure) {
-				return failure
+			if err := s.mustRetry(ctx, v, queueID-firstOutbox, receiver, failure); err != nil {
+				return err
 			}
 			receiver = ""
 		}
@@ -191,14 +194,43 @@ func (s *Service) carry(ctx context.Context, term *journal.Term, topic string, q
 	return err
 }
 
-// isFinal reports whether a group has refused a whole shipment, or has left the topic's route for good. A group
-// that is only down still owns its queue, which cannot move without it.
-func (s *Service) isFinal(ctx context.Context, v *view, id int32, failure error) bool {
-	if errors.Is(failure, errNoRoute) {
-		_, err := s.receiver(ctx, v, id)
-		return err == nil
+// mustRetry returns an error if a shipment has failed, and only its receiver may get it again. Another group may
+// once that one has refused all of it, or has left for good. A group that is only down may have stored it.
+func (s *Service) mustRetry(ctx context.Context, v *view, id int32, receiver string, failure error) error {
+	if hasCode(failure, code.NoPermission) {
+		return nil
 	}
-	return hasCode(failure, code.NoPermission)
+	if !errors.Is(failure, errNoRoute) {
+		return failure
+	}
+	if _, err := s.receiver(ctx, v, id); err != nil { // The queue has not moved, or nobody could take it.
+		return failure
+	}
+	if s.isRetired(ctx, receiver) || s.runsWithout(ctx, receiver, v.Topic) {
+		return nil
+	}
+	return fmt.Errorf("%s is down, and may have stored them already; start it, or if it is gone for good, run %v",
+		receiver, cmdline.Build("mqadmin deleteKvConfig -s %s -k %s", routeext.DepartedNamespace, receiver))
+}
+
+// isRetired reports whether a name server says that a group was retired, or given up by an operator.
+func (s *Service) isRetired(ctx context.Context, group string) bool {
+	h := &header.GetKVConfigRequest{Namespace: routeext.RetiredNamespace, Key: group}
+	question := cluster.Request{Code: code.GetKVConfig, Header: h}
+	return slices.ContainsFunc(s.deps.NameServers(), func(addr string) bool {
+		return cluster.Via(s.deps.Client, routeTimeout).Do(ctx, addr, question) == nil
+	})
+}
+
+// runsWithout reports whether the master of a group says that it lacks a topic.
+func (s *Service) runsWithout(ctx context.Context, group, topic string) bool {
+	client := cluster.Via(s.deps.Client, routeTimeout, s.deps.NameServers()...)
+	members, _ := client.Members(ctx, s.deps.Config().BrokerClusterName, group) // Without them, it counts as down.
+	if members[0] == "" {
+		return false
+	}
+	question := cluster.Request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: topic}}
+	return cluster.Code(client.Do(ctx, members[0], question)) == code.TopicNotExist
 }
 
 // receiver returns the group that probably owns a logical queue. Any other passes the messages on.

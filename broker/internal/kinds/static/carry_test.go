@@ -38,6 +38,9 @@ type others struct {
 	answer string
 	got    []string
 
+	isRetired bool          // Of a group that is not in the route.
+	unrouted  code.Response // If set, such a group runs, and so answers a question for the topic.
+
 	last string // If set, every answer has it as its shipment.LastField.
 
 	meanwhile func() // If set, it runs before a shipment is answered.
@@ -61,6 +64,17 @@ func (o *others) Call(_ context.Context, addr string, rc code.Request, _ header.
 	*remoting.Reply, error,
 ) {
 	reply := new(remoting.Reply)
+	switch {
+	case rc == code.GetKVConfig && !o.isRetired:
+		reply.Code = int32(code.QueryNotFound)
+		return reply, nil
+	case rc == code.GetBrokerMemberGroup && o.unrouted != 0:
+		reply.Body = []byte(`{"brokerMemberGroup":{"brokerAddrs":{"0":"unrouted"}}}`)
+		return reply, nil
+	case rc == code.GetTopicConfig:
+		reply.Code = int32(o.unrouted)
+		return reply, nil
+	}
 	if rc != code.TakeHandover {
 		route := body.TopicRouteData{TopicQueueMappingByBroker: map[string]body.TopicQueueMappingInfo{
 			o.groups[0]: {CurrIDMap: map[int32]int32{1: 1}},
@@ -144,9 +158,29 @@ func TestAGroupThatIsClosedOrGoneKeepsNoShipmentBack(t *testing.T) {
 	o.groups, o.lost = []string{"a"}, false // This route is behind.
 	o.expect("", 1)
 	o.expect("", 1)
-	o.groups = []string{"d"}
+	o.groups, o.isRetired = []string{"d"}, true
 	o.expect("", 1) // It gives c up.
-	o.expect("d:1", 0)
+	o.lost = true
+	o.expect("d:1", 1)
+	o.groups, o.lost, o.isRetired, o.unrouted = []string{"e"}, false, false, code.TopicNotExist
+	o.expect("", 1) // It gives d up.
+	o.expect("e:1", 0)
+}
+
+func TestAFormerOwnerThatIsDownGetsItsUnansweredShipmentAgain(t *testing.T) {
+	o := startSender(t)
+	o.due("1")
+	o.lost = true
+	o.expect("b:1", 1)
+	o.groups, o.lost = []string{"c"}, false // b has given the queue away, and gone down.
+	for _, o.unrouted = range []code.Response{0, code.ServiceNotAvailable} {
+		o.expect("", 1)
+		o.expect("", 1)
+	}
+	failure := fmt.Sprint(o.service.carry(t.Context(), o.Term, "T", firstOutbox+1))
+	check.Equal(t, failure, strings.Contains(failure, "deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k b"), true)
+	o.groups = []string{"c", "b"}
+	o.expect("b:1", 0)
 }
 
 func TestDueMessagesDoNotEnterAnUndecidedItem(t *testing.T) {
