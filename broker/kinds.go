@@ -73,11 +73,11 @@ func newDerivedState(c *conf.Broker) *derivedState {
 		lmqs:       lmq.NewTable(filepath.Join(c.StorePathRootDir, lmq.FileName)),
 		compaction: compact.NewState(), definitions: definition.NewTable(),
 	}
-	// The order matters twice. A static topic chooses a record's queue before LMQs number it. Timers
-	// are exported before POP leases, so that Java also schedules the timer records of those.
+	// The order matters. A static topic chooses a record's queue before LMQs number it. Timers are exported
+	// after the delay levels, which add some, and before POP leases, so that Java also schedules the timer
+	// records of those.
 	d.kinds = []kindRow{{
 		name: "waiting messages", start: startWaiting, projection: projection.InMemory("waiting", &d.waiting),
-		converter: &d.waiting,
 	}, {
 		name: "static topics", start: startStaticTopics,
 	}, {
@@ -86,6 +86,7 @@ func newDerivedState(c *conf.Broker) *derivedState {
 		name: "lite topics", start: startLiteTopics,
 	}, {
 		name: "delay levels", start: startDelayLevels, projection: projection.InMemory("delay", &d.delays),
+		converter: delay.JavaConverter{Kept: &d.waiting, Progress: &d.delays, HasTimers: c.TimerWheelEnable},
 	}, {
 		name: "timers", start: startTimers, projection: d.timers,
 		converter: d.timers, settler: d.timers, mark: rocketmq.MarkTimer,

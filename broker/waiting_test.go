@@ -66,13 +66,11 @@ func TestDelayedMessagesAndRetriesOutliveRetentionInOrder(t *testing.T) {
 		b.restart()
 		retries, _ := b.delays.WaitingRetries()
 		b.want("waiting retries", retries["%RETRY%G"], int64(1))
-		b.want("an export is refused", b.derived.waiting.ExportJava(b.store, "") != nil, true)
 		b.want("early messages", len(b.all("T", 0)), 0)
 
 		b.awaitBodies("T", "a b c")
 		b.awaitBodies("%RETRY%G", "retried")
 		b.want("the pin", b.waiting.Pinned(), int64(math.MaxInt64))
-		check.NoError(t, b.derived.waiting.ExportJava(b.store, ""))
 	})
 }
 

@@ -28,18 +28,19 @@ type Reader interface {
 	// Next returns the first offset from a given one on that has a copy, or math.MaxInt64. It passes over
 	// the rows that all readers have left behind. It does not block.
 	Next(topic string, queueID int32, offset int64) int64
-	// CopiedTopics returns the topics that have copies. It does not block.
+	// CopiedTopics returns the topics that have copies of unread or delayed messages. It does not block.
 	CopiedTopics() map[string]bool
 	// ReadCopy reads the message at an offset within a Span.
 	ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error)
-	// FindCopy reads the message that was first stored at a log offset.
+	// FindCopy reads the unread or delayed message that was first stored at a log offset.
 	FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, _ error)
 }
 
-// Original points v at the unread message in the body of a record of Topic, if there is one.
+// Original points v at the unread or delayed message in the body of a record of Topic, if there is one.
 func Original(body []byte, v *message.View) bool {
 	r := codec.NewReader(body, ErrLost)
-	r.Text()
+	topic := r.Text()
 	id, _, _ := r.Int(), r.Int(), r.Int()
-	return id&UnreadBit != 0 && r.Err() == nil && v.Parse(r.Bytes(uint64(r.Len()))) == nil
+	isSearched := id&UnreadBit != 0 || topic == rocketmq.ScheduleTopic
+	return isSearched && r.Err() == nil && v.Parse(r.Bytes(uint64(r.Len()))) == nil
 }

@@ -22,6 +22,7 @@
 //	unread.go   what differs for the messages of topics with keep.unread
 //	deleted.go  what differs again once such a topic is deleted
 //	lite.go     what differs for lite topics
+//	delayed.go  what searches and an export read of delayed messages
 //	move.go     the two steps
 //	share.go    the part of the disk that the messages may take
 //	owners.go   who has taken it

@@ -13,7 +13,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -270,23 +269,5 @@ func (t *Table) Decode(data []byte) error {
 	t.released = released
 	t.runs = runs
 	clear(t.spans)
-	return nil
-}
-
-// ImportJava implements store.JavaConverter. A Java broker makes no copies.
-func (*Table) ImportJava(*store.Store) error { return nil }
-
-// ExportJava implements store.JavaConverter. A Java broker reads no copies, so it would skip the
-// delayed messages whose first records are deleted.
-func (t *Table) ExportJava(s *store.Store, _ string) error {
-	for level := range int32(s.MaxDelayLevel()) {
-		next, _ := s.State.DelayOffset(level + 1)
-		q := s.Queues.Get(store.ScheduleTopic, level)
-		c, found := t.next(queueKey{store.ScheduleTopic, level}, next)
-		if found && q != nil && max(c.From, next) < q.Min() {
-			return errors.New(
-				"a Java broker would skip messages with a delay level in deleted segments; deliver them first")
-		}
-	}
 	return nil
 }

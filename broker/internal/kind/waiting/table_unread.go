@@ -90,7 +90,7 @@ func (t *Table) candidates(phy, floor int64) (found []candidate) {
 	for k, list := range t.runs {
 		for i := 0; i < len(list) && k.isUnread() && k.id&deletedBit == 0; i++ {
 			if c := &list[i]; c.originals.From <= phy && phy < c.originals.To && c.begin >= floor {
-				found = append(found, candidate{queueKey{k.topic, k.id &^ copies.UnreadBit}, c.Range})
+				found = append(found, candidate{k, c.Range})
 			}
 		}
 	}

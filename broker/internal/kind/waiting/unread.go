@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/copies"
 	"github.com/castor-mq/castor/store/queue"
 )
@@ -67,7 +68,11 @@ func (s *Service) ReadUnread(q *queue.Queue, offset int64, buf []byte, v *messag
 
 // ReadCopy implements copies.Reader.
 func (s *Service) ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error) {
-	_, buf, err := s.read(queueKey{topic, queueID | copies.UnreadBit}, offset, queue.Unit{Phy: Gone}, buf, v)
+	return s.readOnlyCopy(queueKey{topic, queueID | copies.UnreadBit}, offset, buf, v)
+}
+
+func (s *Service) readOnlyCopy(k queueKey, offset int64, buf []byte, v *message.View) ([]byte, error) {
+	_, buf, err := s.read(k, offset, queue.Unit{Phy: Gone}, buf, v)
 	if errors.Is(err, journal.ErrDamaged) {
 		err = copies.ErrLost
 	}
@@ -75,17 +80,23 @@ func (s *Service) ReadCopy(topic string, queueID int32, offset int64, buf []byte
 }
 
 // CopiedTopics implements copies.Reader.
-func (s *Service) CopiedTopics() map[string]bool { return s.Table.unreadTopics() }
+func (s *Service) CopiedTopics() map[string]bool {
+	topics := s.Table.unreadTopics()
+	topics[store.ScheduleTopic] = len(s.Table.delayedCandidates(s.CommitLog.Min())) > 0
+	return topics
+}
 
 // FindCopy implements copies.Reader. The copies of a queue are in the order of their first records.
 func (s *Service) FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, failure error) {
-	for _, c := range s.Table.candidates(phy, s.logStart()) {
+	// A copy outside the local log would itself be looked for here.
+	delayed := s.Table.delayedCandidates(s.CommitLog.Min())
+	for _, c := range append(s.Table.candidates(phy, s.logStart()), delayed...) {
 		for c.From < c.To {
 			middle := c.From + (c.To-c.From)/2
 			var err error
 			probe := middle
 			for ; probe < c.To; probe++ {
-				if buf, err = s.ReadCopy(c.topic, c.id, probe, buf[:0], v); err == nil {
+				if buf, err = s.readOnlyCopy(c.queueKey, probe, buf[:0], v); err == nil {
 					break
 				} else if !errors.Is(err, copies.ErrLost) {
 					failure = cmp.Or(failure, err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -224,6 +225,12 @@ func (x *search) checkQueue(r *record) error {
 	r.foreign = true
 	q := x.Queues.Get(r.StoredIn, r.QueueID)
 	if q == nil || x.precedesItsTopic(r) {
+		return nil
+	}
+	if r.StoredIn == rocketmq.ScheduleTopic && r.Offset < q.Min() { // It was read from its copy.
+		_, waits := x.delayOf(r)
+		r.gone = !waits
+		r.foreign = false
 		return nil
 	}
 	if horizon, _, ok := x.Compaction.Compacted(q.Topic, q.ID); ok && r.Offset < horizon {
