@@ -58,7 +58,8 @@ type Options struct {
 	Net   netw.Network   // replaces TCP in a simulation
 	// Objects replaces the folder or bucket that coldStorePath names, in a simulation.
 	Objects objstore.Store
-	// MarkFile lies outside the store, and tells a replica which histories it has held. It may be empty.
+	// MarkFile lies outside the store, and tells a replica which histories it has held. It may be
+	// empty.
 	MarkFile string
 }
 
@@ -110,8 +111,8 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	b.settings, cfg = settings.Load(cfg, b.fs, b.log)
 	b.isRestored.Store(b.settings.FollowsRestore())
 	b.conf.Store(cfg)
-	b.marks = record.OpenMarks(b.fs, cfg.BrokerClusterName+"#"+cfg.BrokerName, b.clk, b.log,
-		filepath.Join(cfg.StorePathRootDir, record.MarkFile), o.MarkFile)
+	b.marks = record.OpenMarks(b.fs, cfg.BrokerClusterName+"#"+cfg.BrokerName,
+		filepath.Join(cfg.StorePathRootDir, record.MarkFile), o.MarkFile, b.clk, b.log)
 	b.discovery = &discovery.Broker{Configured: b.conf.Load, Resolver: net.DefaultResolver, Log: b.log}
 	if err := b.open(cfg, o.Ports, o.Objects); err != nil {
 		return nil, errors.Join(err, b.abandon())

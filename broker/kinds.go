@@ -73,9 +73,9 @@ func newDerivedState(c *conf.Broker) *derivedState {
 		lmqs:       lmq.NewTable(filepath.Join(c.StorePathRootDir, lmq.FileName)),
 		compaction: compact.NewState(), definitions: definition.NewTable(),
 	}
-	// The order matters. A static topic chooses a record's queue before LMQs number it. Timers are exported
-	// after the delay levels, which add some, and before POP leases, so that Java also schedules the timer
-	// records of those.
+	// The order matters. A static topic chooses a record's queue before LMQs number it. Timers are
+	// exported after the delay levels, which add some, and before POP leases, so that Java also
+	// schedules the timer records of those.
 	d.kinds = []kindRow{{
 		name: "waiting messages", start: startWaiting, projection: projection.InMemory("waiting", &d.waiting),
 	}, {

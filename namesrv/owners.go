@@ -136,7 +136,8 @@ func (t *RouteTable) setOwner(name string, n identity.Name, fx *Effects) {
 	t.leave(strangers, reasonDispossessed, fx)
 }
 
-// forgetOwnerAddrs drops the addresses of an owner that is gone for good, so that no empty broker waits for them.
+// forgetOwnerAddrs drops the addresses of an owner that is gone for good, so that no empty broker
+// waits for them.
 func (t *RouteTable) forgetOwnerAddrs(name string) (fx Effects) {
 	if n, known := t.owners[name]; known && t.groups[name] == nil {
 		n.Owner.Addrs = nil

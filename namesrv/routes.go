@@ -188,8 +188,8 @@ func NewRouteTable() *RouteTable {
 var errFenced = code.New(code.ControllerFencedMasterEpoch,
 	"the brokerId is held by a broker of a newer master epoch")
 
-// Register adds or renews a member. The effects apply even when an error is returned; the error has a *code.Error.
-// Java: RouteInfoManager.registerBroker.
+// Register adds or renews a member. The effects apply even when an error is returned; the error has
+// a *code.Error. Java: RouteInfoManager.registerBroker.
 func (t *RouteTable) Register(r *Registration, now time.Time) (Registered, Effects, error) {
 	var fx Effects
 	refusal := t.claimName(r, now, &fx)

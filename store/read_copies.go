@@ -88,7 +88,8 @@ func offsetIn(q *queue.Queue, v *message.View) int64 {
 	return v.QueueOffset()
 }
 
-// putCopyKeys adds the keys of the unread or delayed message in a record of copies.Topic to the index.
+// putCopyKeys adds the keys of the unread or delayed message in a record of copies.Topic to the
+// index.
 func putCopyKeys(keys *index.Index, at int64, v *message.View) {
 	var original message.View
 	if !copies.Original(v.Body(), &original) {

@@ -69,9 +69,9 @@ func (c *Client) RequireInside(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// DepartedBrokers returns the sorted addresses at which, as far as any name server knows, a group has had brokers:
-// those of the name's owner, and those that have left within the last day. A name server that does not answer
-// adds none.
+// DepartedBrokers returns the sorted addresses at which, as far as any name server knows, a group
+// has had brokers: those of the name's owner, and those that have left within the last day. A name
+// server that does not answer adds none.
 func (c *Client) DepartedBrokers(ctx context.Context, clusterName, name string) []string {
 	addrs := make([][]string, len(c.NameServers))
 	question := rocketmq.WithFields(askFor{routeext.HealthField}, routeext.OwnerField, name)

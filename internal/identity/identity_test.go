@@ -13,8 +13,8 @@ import (
 
 // TestName plays claims. Each is an id, then s for a slave, then + beside a living owner, = beside one that
 // was last heard before the first claim, and - once that owner has been silent for long. ! assigns the name.
-// With @, the claim comes from the address of 2, and with r it was refused for 1 before. Each dot lets 20 s pass
-// before it, and a second passes anyway.
+// With @, the claim comes from the address of 2, and with r it was refused for 1 before. Each dot
+// lets 20 s pass before it, and a second passes anyway.
 func TestName(t *testing.T) {
 	for name, c := range map[string]struct{ claims, admitted, reported string }{
 		"the first gets the name":            {"1 1+", "yy", "[]"},

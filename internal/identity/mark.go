@@ -5,17 +5,19 @@ import (
 	"slices"
 )
 
-// Mark ties a replica to its store, so that it can tell another group's store without asking anyone. One copy
-// lies in the store, where it tells the broker name, and one outside, where it tells the history.
+// Mark ties a replica to its store, so that it can tell another group's store without asking
+// anyone. One copy lies in the store, where it tells the broker name, and one outside, where it
+// tells the history.
 type Mark struct {
 	// Name is cluster#broker. It is empty if there is no mark.
 	Name string `json:"name"`
-	// Groups has the histories that the broker has held, because the disk of an earlier one may return.
+	// Groups has the histories that the broker has held, because the disk of an earlier one may
+	// return.
 	Groups []uint64 `json:"groups"`
 }
 
-// Check returns an error unless a broker of a name may run on a store of a history. A store without an id, such
-// as Apache's or a restored backup, belongs to no other history.
+// Check returns an error unless a broker of a name may run on a store of a history. A store without
+// an id, such as Apache's or a restored backup, belongs to no other history.
 func (m Mark) Check(name string, group uint64) error {
 	switch {
 	case m.Name == "":

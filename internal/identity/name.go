@@ -14,7 +14,8 @@ type Name struct {
 	Owner History `json:"owner"`
 	// Former have lost the name while they were absent. The earliest comes first.
 	Former []History `json:"former,omitempty"`
-	// Strangers do not get the name by the owner's absence, however long that is. Assign gives it to one.
+	// Strangers do not get the name by the owner's absence, however long that is. Assign gives it
+	// to one.
 	Strangers []Stranger `json:"strangers,omitempty"`
 }
 
@@ -33,7 +34,8 @@ type Claim struct {
 	Addr string
 	// Slave means that the broker has a fixed role in which it takes no sends.
 	Slave bool
-	// RefusedFor is the owner for whose sake this name server has last refused the broker, or Unknown.
+	// RefusedFor is the owner for whose sake this name server has last refused the broker, or
+	// Unknown.
 	RefusedFor uint64
 }
 
@@ -85,7 +87,8 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 	return met
 }
 
-// recall restores what a name server has lost with its files, from a broker that it has refused before.
+// recall restores what a name server has lost with its files, from a broker that it has refused
+// before.
 func (n *Name) recall(c Claim) {
 	if !Differ(c.ID, c.RefusedFor) {
 		return

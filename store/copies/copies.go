@@ -28,7 +28,8 @@ type Reader interface {
 	// Next returns the first offset from a given one on that has a copy, or math.MaxInt64. It passes over
 	// the rows that all readers have left behind. It does not block.
 	Next(topic string, queueID int32, offset int64) int64
-	// CopiedTopics returns the topics that have copies of unread or delayed messages. It does not block.
+	// CopiedTopics returns the topics that have copies of unread or delayed messages. It does not
+	// block.
 	CopiedTopics() map[string]bool
 	// ReadCopy reads the message at an offset within a Span.
 	ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error)
@@ -36,7 +37,8 @@ type Reader interface {
 	FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, _ error)
 }
 
-// Original points v at the unread or delayed message in the body of a record of Topic, if there is one.
+// Original points v at the unread or delayed message in the body of a record of Topic, if there is
+// one.
 func Original(body []byte, v *message.View) bool {
 	r := codec.NewReader(body, ErrLost)
 	topic := r.Text()

@@ -47,8 +47,8 @@ func Guard(witness string, log *zap.Logger) error {
 	return guard{folders: noteFolders(), locate: locate, log: log}.run(witness)
 }
 
-// MarkFile returns the path among the notes at which a broker keeps its identity.Mark, or "" if there is none. It
-// does not depend on the path of the store, which is what the mark guards.
+// MarkFile returns the path among the notes at which a broker keeps its identity.Mark, or "" if
+// there is none. It does not depend on the path of the store, which is what the mark guards.
 func MarkFile(cfg *conf.Broker) string {
 	name := "broker-" + NoteName(fmt.Sprint(cfg.BrokerClusterName, "#", cfg.BrokerName, "#", cfg.ListenPort))
 	for _, folder := range noteFolders() {

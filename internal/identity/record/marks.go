@@ -24,6 +24,7 @@ const MarkFile = "castor.mark"
 // Marks holds the copies of a broker's identity.Mark. It is safe for concurrent use.
 type Marks struct {
 	name   string
+	inside string // The path of the mark in the store.
 	writer *Writer
 	doubt  atomic.Pointer[error]
 
@@ -31,10 +32,11 @@ type Marks struct {
 	byPath map[string]identity.Mark
 }
 
-// OpenMarks reads the marks of the broker with a name. It passes over an empty path, and over a damaged file.
-func OpenMarks(fsys vfs.FS, name string, clk clock.Clock, log *zap.Logger, paths ...string) *Marks {
-	ms := &Marks{name: name, byPath: map[string]identity.Mark{}}
-	for _, path := range paths {
+// OpenMarks reads the marks of the broker with a name, inside and outside its store. It passes over
+// an empty path, and over a damaged file.
+func OpenMarks(fsys vfs.FS, name, inside, outside string, clk clock.Clock, log *zap.Logger) *Marks {
+	ms := &Marks{name: name, inside: inside, byPath: map[string]identity.Mark{}}
+	for _, path := range []string{inside, outside} {
 		if path == "" {
 			continue
 		}
@@ -69,7 +71,11 @@ func (ms *Marks) Compare(group uint64) {
 	var cause error
 	var commands []string
 	for _, path := range slices.Sorted(maps.Keys(all)) {
-		if err := all[path].Check(ms.name, group); err != nil {
+		claimed := group
+		if path == ms.inside { // It has come with the store, so it is no witness of the history.
+			claimed = identity.Unknown
+		}
+		if err := all[path].Check(ms.name, claimed); err != nil {
 			cause = err
 			commands = append(commands, fmt.Sprint(cmdline.Build("rm %s", path)))
 		}

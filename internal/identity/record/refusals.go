@@ -30,8 +30,8 @@ type refusalsContent struct {
 	ByNameServer map[string]refusal `json:"byNameServer"`
 }
 
-// Refusals remembers the name servers that have refused a broker its name, so that it can remind one that has lost
-// its files. It is safe for concurrent use. A nil Refusals remembers nothing.
+// Refusals remembers the name servers that have refused a broker its name, so that it can remind
+// one that has lost its files. It is safe for concurrent use. A nil Refusals remembers nothing.
 type Refusals struct {
 	writer *Writer
 
@@ -58,7 +58,8 @@ func OpenRefusals(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger) *R
 // Run stores the changes until ctx ends.
 func (rs *Refusals) Run(ctx context.Context) error { return rs.writer.Run(ctx) }
 
-// Owner returns the history for whose sake a name server has refused a claimant, or identity.Unknown.
+// Owner returns the history for whose sake a name server has refused a claimant, or
+// identity.Unknown.
 func (rs *Refusals) Owner(nameServer string, c Claimant) uint64 {
 	if rs == nil {
 		return identity.Unknown
@@ -71,7 +72,8 @@ func (rs *Refusals) Owner(nameServer string, c Claimant) uint64 {
 	return identity.Unknown
 }
 
-// Set records a refusal, or an acceptance if owner is identity.Unknown. It does not wait for the disk.
+// Set records a refusal, or an acceptance if owner is identity.Unknown. It does not wait for the
+// disk.
 func (rs *Refusals) Set(nameServer string, c Claimant, owner uint64) {
 	if rs.Owner(nameServer, c) == owner || rs == nil {
 		return

@@ -25,8 +25,8 @@ const (
 	ReplicaID = "replicaId"
 	// GroupID is the id of the group whose log the broker's store holds.
 	GroupID = "groupId"
-	// RefusedFor is the id of the group that owns the broker name. A refusal states it, and the broker repeats it
-	// to that name server until it is accepted.
+	// RefusedFor is the id of the group that owns the broker name. A refusal states it, and the
+	// broker repeats it to that name server until it is accepted.
 	RefusedFor = "refusedFor"
 	// AssignedName and AssignedAddr are the fields of ASSIGN_BROKER_NAME.
 	AssignedName = "brokerName"
@@ -88,8 +88,9 @@ func StandbyQueues(topic string, ownPerm, ownWriteQueues int32) (perm, readQueue
 // key makes the name server forget those brokers.
 const DepartedNamespace = "CASTOR_DEPARTED_BROKERS"
 
-// OwnerField in GET_BROKER_CLUSTER_INFO asks for a field of the same name. Its value is a broker name, and that of
-// the answer lists as JSON the addresses at which the owner of that name has had brokers.
+// OwnerField in GET_BROKER_CLUSTER_INFO asks for a field of the same name. Its value is a broker
+// name, and that of the answer lists as JSON the addresses at which the owner of that name has had
+// brokers.
 const OwnerField = "castorOwnerOf"
 
 // HealthField in GET_BROKER_CLUSTER_INFO asks for a field of the same name, which holds a Health.

@@ -16,8 +16,8 @@ import (
 )
 
 // Check returns an error if a take-over of the store in dir would hide data. It only reads.
-// Segments that ended before expiredMs may have been deleted by their age. services checks the files of
-// the services. A store that Castor was the last to use always passes.
+// Segments that ended before expiredMs may have been deleted by their age. services checks the
+// files of the services. A store that Castor was the last to use always passes.
 func Check(
 	dir *layout.Dir, stateFile string, logDirs []string, expiredMs int64,
 	services func(metadata []state.Change, logStart int64) error,

@@ -12,9 +12,10 @@ import (
 	"github.com/castor-mq/castor/store/internal/layout"
 )
 
-// checkLogDirs tells a missing disk with the oldest segments from retention, for a log that does not begin at 0.
-// Java lists its segments nowhere, and its queues keep the units of deleted ones. But it deletes a segment by
-// age only when the next one has begun before expiredMs (CleanCommitLogService).
+// checkLogDirs tells a missing disk with the oldest segments from retention, for a log that does
+// not begin at 0. Java lists its segments nowhere, and its queues keep the units of deleted ones.
+// But it deletes a segment by age only when the next one has begun before expiredMs
+// (CleanCommitLogService).
 func checkLogDirs(fsys vfs.FS, dirs []string, firstSegment string, expiredMs int64) error {
 	var empty []string
 	for _, dir := range dirs {
@@ -34,7 +35,8 @@ func checkLogDirs(fsys vfs.FS, dirs []string, firstSegment string, expiredMs int
 		time.UnixMilli(beganMs).UTC().Format(time.RFC3339), empty, unsupported.OverrideKey)
 }
 
-// firstStoreTime returns the time of a segment's first record, or 0 if that is damaged, which recovery reports.
+// firstStoreTime returns the time of a segment's first record, or 0 if that is damaged, which
+// recovery reports.
 func firstStoreTime(fsys vfs.FS, path string) (ms int64, err error) {
 	info, err := fsys.Stat(path)
 	if err != nil || info.Size() < message.FixedSize {

@@ -13,8 +13,8 @@ import (
 
 // The copies of the messages at a delay level are also read by searches and by an export.
 
-// delayedCandidates returns the rows of copies of delayed messages that lie at or after floor. Their runs do not
-// know where the first records were, so any of them may hold a message.
+// delayedCandidates returns the rows of copies of delayed messages that lie at or after floor.
+// Their runs do not know where the first records were, so any of them may hold a message.
 func (t *Table) delayedCandidates(floor int64) (found []candidate) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -38,8 +38,9 @@ func (t *Table) delayedCandidates(floor int64) (found []candidate) {
 	return found
 }
 
-// EachOnlyCopy calls f, in order, for the messages of q from an offset on that are left only as copies. v shows the
-// record as it was first stored, and tags is the tag code of its unit. The store need not run.
+// EachOnlyCopy calls f, in order, for the messages of q from an offset on that are left only as
+// copies. v shows the record as it was first stored, and tags is the tag code of its unit. The
+// store need not run.
 func (t *Table) EachOnlyCopy(
 	s *store.Store, q *queue.Queue, from int64, f func(v *message.View, tags int64) error,
 ) error {

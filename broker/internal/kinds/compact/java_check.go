@@ -49,8 +49,8 @@ func checkJavaTopic(fsys vfs.FS, root, name string, logStart int64) error {
 	return failures
 }
 
-// checkAllInLog fails if messages of a topic have left the log, although the folder for their survivors is missing.
-// Java creates that folder with the topic's first message (CompactionStore).
+// checkAllInLog fails if messages of a topic have left the log, although the folder for their
+// survivors is missing. Java creates that folder with the topic's first message (CompactionStore).
 func checkAllInLog(fsys vfs.FS, root, name string, logStart int64, missing string) error {
 	dir := filepath.Join(root, "consumequeue", name)
 	queues, err := fsys.ReadDir(dir)

@@ -29,8 +29,8 @@ type JavaConverter struct {
 // ImportJava does nothing, because a Java broker keeps its delay levels in the same form.
 func (JavaConverter) ImportJava(*store.Store) error { return nil }
 
-// ExportJava turns the messages that are left only as copies into timers, because a Java broker reads no copies.
-// At the end of their level they would wait for a second full delay.
+// ExportJava turns the messages that are left only as copies into timers, because a Java broker
+// reads no copies. At the end of their level they would wait for a second full delay.
 func (c JavaConverter) ExportJava(s *store.Store, dir string) error {
 	topic := s.Queues.Topic(store.ScheduleTopic)
 	if topic == nil {
@@ -67,7 +67,8 @@ func (c JavaConverter) checkTarget(s *store.Store, dir string) error {
 	return errors.Join(targetErr, ownErr)
 }
 
-// replaceWithTimer appends a timer for a delayed message, and then moves the cursor of its level past it.
+// replaceWithTimer appends a timer for a delayed message, and then moves the cursor of its level
+// past it.
 func replaceWithTimer(s *store.Store, v *message.View, dueMs int64) error {
 	d := rocketmq.DelayDelivery.Draft(v, v.StoreHost(), nil)
 	d.Topic = rocketmq.TimerTopic

@@ -194,8 +194,9 @@ func (s *Service) carry(ctx context.Context, term *journal.Term, topic string, q
 	return err
 }
 
-// mustRetry returns an error if a shipment has failed, and only its receiver may get it again. Another group may
-// once that one has refused all of it, or has left for good. A group that is only down may have stored it.
+// mustRetry returns an error if a shipment has failed, and only its receiver may get it again.
+// Another group may once that one has refused all of it, or has left for good. A group that is only
+// down may have stored it.
 func (s *Service) mustRetry(ctx context.Context, v *view, id int32, receiver string, failure error) error {
 	if hasCode(failure, code.NoPermission) {
 		return nil
@@ -213,7 +214,8 @@ func (s *Service) mustRetry(ctx context.Context, v *view, id int32, receiver str
 		receiver, cmdline.Build("mqadmin deleteKvConfig -s %s -k %s", routeext.DepartedNamespace, receiver))
 }
 
-// isRetired reports whether a name server says that a group was retired, or given up by an operator.
+// isRetired reports whether a name server says that a group was retired, or given up by an
+// operator.
 func (s *Service) isRetired(ctx context.Context, group string) bool {
 	h := &header.GetKVConfigRequest{Namespace: routeext.RetiredNamespace, Key: group}
 	question := cluster.Request{Code: code.GetKVConfig, Header: h}

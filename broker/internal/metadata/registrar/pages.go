@@ -87,7 +87,8 @@ func (s *nameServer) sendLocked(req *request) (reply *remoting.Reply, err error)
 	return reply, nil
 }
 
-// noteRefusal remembers the owner of the broker name, if the reply to a failed registration states one.
+// noteRefusal remembers the owner of the broker name, if the reply to a failed registration states
+// one.
 func (s *nameServer) noteRefusal(req *request, reply *remoting.Reply) {
 	if reply == nil {
 		return

@@ -207,7 +207,8 @@ func (c *Controlled) CheckGroup() error {
 	return cmp.Or(c.checkStore(), onProbation)
 }
 
-// checkStore returns an error if the store is another group's. The marks decide until the controllers have.
+// checkStore returns an error if the store is another group's. The marks decide until the
+// controllers have.
 func (c *Controlled) checkStore() error {
 	if c.member.Compared() {
 		return c.member.CheckGroup()

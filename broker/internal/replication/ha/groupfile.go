@@ -41,8 +41,8 @@ func (l *roles) groupRecord() groupRecord { return *cmp.Or(l.fixedGroup.saved.Lo
 // GroupID implements Mode.
 func (l *roles) GroupID() uint64 { return l.groupRecord().Group }
 
-// loadGroup reads the file, and compares it with the marks. A store without a log has no history, and one
-// that has left controller mode keeps the id that it had there.
+// loadGroup reads the file, and compares it with the marks. A store without a log has no history,
+// and one that has left controller mode keeps the id that it had there.
 func (l *roles) loadGroup() {
 	if l.cfg.Store.Log.End() == 0 {
 		return
@@ -77,8 +77,8 @@ func (l *roles) saveGroup(id uint64, master string, slaves ...int64) {
 	l.fixedGroup.failing = err != nil
 }
 
-// saveOwnGroup is saveGroup for a master, which draws an id if it has none. A broker that has never had a slave
-// gets no marks, so it may be renamed, or run on several stores in turn.
+// saveOwnGroup is saveGroup for a master, which draws an id if it has none. A broker that has never
+// had a slave gets no marks, so it may be renamed, or run on several stores in turn.
 func (l *roles) saveOwnGroup(slaves ...int64) {
 	id := l.GroupID()
 	if id == identity.Unknown {
