@@ -69,6 +69,8 @@ func (j *Journal) readMessage(asker *limits.Owner, offset int64, mayBlock bool, 
 	}
 	_, err := j.store.Record(offset, nil, v)
 	switch {
+	case err == nil && string(v.Topic()) == store.ScheduleTopic && j.store.Deleted(offset):
+		return true, nil // Its unit is gone. It was read from its copy, which no client can craft.
 	case err == nil:
 	case errors.Is(err, store.ErrColdUnavailable), errors.Is(err, projection.ErrSurvivorUnreadable):
 		return false, err
