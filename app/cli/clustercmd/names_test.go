@@ -103,29 +103,32 @@ func TestANameServerWithoutItsFilesLearnsOfAStrangerAgain(t *testing.T) {
 }
 
 func TestAnEmptyBrokerFoundsNoSecondGroupWhileTheOwnerIsAway(t *testing.T) {
-	for _, ownerReturns := range []bool{true, false} {
-		simnet.InVirtualTime(t, func(t *testing.T) {
-			d := &daily{shell: start(t, testcluster.Options{Controllers: 1, Brokers: 1, FixedPorts: true})}
-			name := d.Brokers[0].Conf["brokerName"]
-			d.AwaitRoute(name)
-			time.Sleep(time.Second)
-			owner, controller := d.Brokers[0], d.Quorum[0]
-			d.Crash(owner, controller)
-			d.restartNameServer(d.NameServer.Conf["kvConfigPath"])
-			check.NoError(t, os.RemoveAll(controller.Conf["controllerStorePath"]))
-			d.Restart(controller)
-			empty := d.AddBroker(nil)
-			time.Sleep(time.Minute)
-			d.expect("topic create T", 1)
-			want := owner
-			if ownerReturns {
-				d.Restart(owner)
-			} else {
-				want = empty
-				d.mqadmin("deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k " + name)
-			}
-			check.Equal(t, "the master", d.AwaitMaster(""), want.Addr)
-			d.AwaitRoute(name)
-		})
-	}
+	t.Run("it returns", func(t *testing.T) { loseControllers(t, true) })
+	t.Run("it is given up", func(t *testing.T) { loseControllers(t, false) })
+}
+
+func loseControllers(t *testing.T, ownerReturns bool) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		d := &daily{shell: start(t, testcluster.Options{Controllers: 1, Brokers: 1, FixedPorts: true})}
+		name := d.Brokers[0].Conf["brokerName"]
+		d.AwaitRoute(name)
+		time.Sleep(time.Second)
+		owner, controller := d.Brokers[0], d.Quorum[0]
+		d.Crash(owner, controller)
+		d.restartNameServer(d.NameServer.Conf["kvConfigPath"])
+		check.NoError(t, os.RemoveAll(controller.Conf["controllerStorePath"]))
+		d.Restart(controller)
+		empty := d.AddBroker(nil)
+		time.Sleep(time.Minute)
+		d.expect("topic create T", 1)
+		want := owner
+		if ownerReturns {
+			d.Restart(owner)
+		} else {
+			want = empty
+			d.mqadmin("deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k " + name)
+		}
+		check.Equal(t, "the master", d.AwaitMaster(""), want.Addr)
+		d.AwaitRoute(name)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/identity"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -45,6 +46,7 @@ func withPeer(t *testing.T, edit func(*identity.Origin)) (l *roles, addr string)
 	t.Cleanup(func() { client.Close() })
 	l = &roles{cfg: Config{Conf: b.Config, Store: b.Store, Client: client, Log: b.Log, Cluster: clusterID("")}}
 	l.cfg.Met = func(identity.Conflict) {}
+	l.cfg.Marks = new(record.Marks)
 	answer := l.origin(identity.Origin{})
 	edit(&answer)
 	routes := []remoting.Route{
