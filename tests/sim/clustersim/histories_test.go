@@ -28,6 +28,7 @@ const (
 	reportsHistory guarantee = "a second history is reported until it is dismissed"
 	reportsTwin    guarantee = "a twin is reported"
 	keepsName      guarantee = "a known stranger stays out of the routes"
+	foundsNoSecond guarantee = "empty brokers wait for a replica that a name server remembers"
 	raisesNoAlarm  guarantee = "one history raises no alert about a second"
 
 	// firstMessage is in every log of the original history.
@@ -62,7 +63,7 @@ func TestHistories(t *testing.T) {
 		proves guarantee
 	}{
 		"Restart":           {"hosts", func(h *histories) { h.bootWithoutDisks(0, 0) }, raisesNoAlarm},
-		"TwoDisksMissing":   {"hosts", func(h *histories) { h.bootWithoutDisks(2, 15*time.Second) }, reportsHistory},
+		"TwoDisksMissing":   {"hosts", (*histories).waitForThirdHost, foundsNoSecond},
 		"AllDisksMissing":   {"hosts", func(h *histories) { h.bootWithoutDisks(3, 0) }, reportsHistory},
 		"DisksReturnInTurn": {"hosts", (*histories).returnBesideSecondMaster, resumesItself},
 		"SingleDisk":        {"single", func(h *histories) { h.bootWithoutDisks(1, 0) }, reportsHistory},
@@ -207,6 +208,12 @@ func (h *histories) bootWithoutDisks(count int, lead time.Duration) {
 		h.event("%v get their disks", parts)
 		h.startInAnyOrder(parts)
 	}
+}
+
+// waitForThirdHost starts two hosts without their disks, long before the one that has its disk.
+func (h *histories) waitForThirdHost() {
+	h.bootWithoutDisks(2, 15*time.Second)
+	h.expect(foundsNoSecond, h.others == 0, "a second history has acknowledged %d messages", h.others)
 }
 
 // returnBesideSecondMaster lets the original history claim its name while the master of a second one
