@@ -265,6 +265,9 @@ var lockers = map[string][]string{
 	"broker/internal/kind/kind.go": {
 		"AwaitDeliveries",
 	},
+	"broker/internal/kind/waiting/delayed.go": {
+		"delayedCandidates",
+	},
 	"broker/internal/kind/waiting/lite.go": {
 		"FirstCopy", "WithoutCopying", "dropLite",
 	},
@@ -901,6 +904,12 @@ var lockers = map[string][]string{
 	"internal/identity/record/file.go": {
 		"Flush",
 	},
+	"internal/identity/record/marks.go": {
+		"Hold", "all",
+	},
+	"internal/identity/record/refusals.go": {
+		"OpenRefusals.func", "Owner", "Set",
+	},
 	"internal/telemetry/diagnostics/diagnostics.go": {
 		"finish", "join",
 	},
@@ -929,7 +938,7 @@ var lockers = map[string][]string{
 		"change",
 	},
 	"namesrv/owners.go": {
-		"restoreOwners.func",
+		"restoreOwners.func", "withOwnerIfAsked",
 	},
 	"namesrv/pages.go": {
 		"assemble",
