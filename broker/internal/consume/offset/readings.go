@@ -180,6 +180,9 @@ func (t *readingTable) removeTopic(topic string) {
 
 func (t *readingTable) remove(group, topic string) {
 	topics := t.groups[group]
+	if topics == nil { // Such a group has no account either.
+		return
+	}
 	n := len(topics[topic])
 	t.charge(group, usage{n, int64(n) * excessOf(Key{Group: group, Topic: topic}, "")}.negated())
 	delete(topics, topic)
