@@ -16,6 +16,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	adapter := b.server.Adapter
 	config := b.conf.Load
 	adapter.IsReplica = b.ha.HasReplicaAt
+	adapter.NeedsProof = b.tls.RequiresUser
 	adapter.Quotas = b.access.Quotas()
 	adapter.Sessions = b.sessions
 	adapter.Static = b.static

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/auth/pass"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -23,8 +24,8 @@ import (
 // userCheckInterval is how often a broker looks whether the user behind its pass has changed.
 const userCheckInterval = time.Second
 
-// userMembership lets a broker's users stand in for a cluster secret. The broker proves a user at replication
-// ports (package membership), and shows a pass to name servers and controllers (package pass).
+// userMembership lets a broker's users stand in for a cluster secret. The broker proves a user to other
+// brokers (package membership), and shows a pass to name servers and controllers (package pass).
 type userMembership struct {
 	config func() *conf.Broker
 	access *access.Service
@@ -33,9 +34,9 @@ type userMembership struct {
 	log    *zap.Logger
 	holder *pass.Holder
 	// isNew is set if the store began empty. Its level then says nothing until it has joined its group.
-	isNew   bool
-	hasUser atomic.Bool
-	failed  bool // The last refresh has failed.
+	isNew  bool
+	own    atomic.Pointer[auth.Credentials]
+	failed bool // The last refresh has failed.
 }
 
 func (b *Broker) openMembership() *userMembership {
@@ -43,6 +44,7 @@ func (b *Broker) openMembership() *userMembership {
 		config: b.conf.Load, access: b.access, tls: b.tls, level: b.store.Level, log: b.log,
 		isNew: b.store.Log.End() == 0,
 	}
+	m.own.Store(new(auth.Credentials))
 	var err error
 	m.holder, err = pass.OpenHolder(b.fs, filepath.Join(b.conf.Load().StorePathRootDir, "membership"))
 	if err != nil {
@@ -53,14 +55,11 @@ func (b *Broker) openMembership() *userMembership {
 	return m
 }
 
-// Run follows the changes of the broker's user until ctx ends.
+// Run follows the changes of the users until ctx ends.
 func (m *userMembership) Run(ctx context.Context) error {
-	if !m.access.Enabled() || m.tls.MembershipEnforced() {
-		<-ctx.Done()
-		return nil
-	}
 	for range lifecycle.Ticks(ctx, clock.Real{}, userCheckInterval, nil) {
 		m.refresh()
+		m.tls.EndRevoked(time.Now())
 	}
 	return nil
 }
@@ -69,9 +68,9 @@ func (m *userMembership) refresh() {
 	if m.tls.MembershipEnforced() {
 		return
 	}
-	name, password := m.Own()
-	err := m.holder.Use(name, password)
-	m.hasUser.Store(name != "")
+	own := m.access.Server()
+	err := m.holder.Use(own.AccessKey, own.SecretKey)
+	m.own.Store(&own)
 	if err != nil && !m.failed {
 		m.log.Warn("cannot store the key by which name servers and controllers know this broker; retrying",
 			zap.Error(err))
@@ -85,7 +84,7 @@ func (m *userMembership) demand() pass.Demand {
 	switch {
 	case admitsOthers || !m.access.Authenticates():
 		return pass.Open
-	case !m.hasUser.Load():
+	case m.own.Load().AccessKey == "":
 		return pass.Nothing
 	case m.level() >= format.Level8:
 		return pass.Close
@@ -100,7 +99,7 @@ func (b *Broker) RefusesStrangers() bool { return b.membership.demand() == pass.
 
 // Own implements membership.Users.
 func (m *userMembership) Own() (name, password string) {
-	c := m.access.Server()
+	c := m.own.Load()
 	return c.AccessKey, c.SecretKey
 }
 
@@ -110,6 +109,15 @@ func (m *userMembership) Passwords(name string) []string { return m.access.Serve
 // Requires implements membership.Users. An address on the white list of the ACL files has all rights anyway.
 func (m *userMembership) Requires(from netip.Addr) bool {
 	return m.demand() == pass.Close && !m.access.Files.Whitelists(from)
+}
+
+// RelayKeys implements membership.Users.
+func (m *userMembership) RelayKeys() (keys [][]byte) {
+	p := m.holder.Pass(pass.Nothing)
+	for _, key := range append([]string{p.Key}, p.Former...) {
+		keys = append(keys, []byte(key))
+	}
+	return keys
 }
 
 // addPass adds the pass to the requests that a name server or controller reserves for members.

@@ -110,6 +110,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.certs.UseUsers(s.guard.Member())
 	if s.guard.Enabled() {
 		s.certs.RestrictProxies()
 	}

@@ -45,3 +45,12 @@ func TestMemberCarriesTheClientAddress(t *testing.T) {
 		c.sending("text", &system{}), new(mqv2.SendMessageResponse))
 	check.Equal(t, "an untrusted PROXY header is refused", err != nil, true)
 }
+
+func TestInnerUserMakesAProxyAMember(t *testing.T) {
+	const inner = `{"accessKey":"inner","secretKey":"pw"}`
+	cluster := startCluster(t, 1, keys{innerKey: inner})
+	c := start(t, cluster, keys{innerKey: inner, "trustedProxyAddresses": "127.0.0.1"})
+	c.dialAs("192.0.2.7:1")
+	c.expect(mqv2.Code_OK, c.sending("text", &system{}))
+	c.contains(c.receive().BornHost, "192.0.2.7")
+}

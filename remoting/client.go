@@ -186,6 +186,9 @@ func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, member bool,
 	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin, mayBeForeign); nc != nil || err != nil {
 		return nc, nil, nc != nil, err
 	}
+	if nc, err = cl.cluster.dialAsUser(ctx, addr, cl.origin); nc != nil || err != nil {
+		return nc, nil, nc != nil, err
+	}
 	if mayBeForeign { // A JVM's first handshake can use up the time.
 		ctx, cancel = context.WithTimeout(cl.ctx, connectTimeout)
 		defer cancel()

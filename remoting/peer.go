@@ -33,15 +33,16 @@ type cluster struct {
 	isReplica   func(netip.Addr) bool             // may be nil
 	network     netw.Network                      // see UseNetwork
 	foreign     atomic.Pointer[func(string) bool] // see AllowForeign
-	users       membership.Users                  // see UseUsers
-	standIn     func() (tls.Certificate, error)   // for the proof of a user at a server without TLS
+	users       atomic.Pointer[membership.Users]  // see UseUsers
+	links       userLinks
+	standIn     func() (tls.Certificate, error) // for the proof of a user at a server without TLS
 	unproven    atomic.Int64
 	nextWarning atomic.Int64 // in nowMs
 }
 
 // FromPeer reports whether the request's connection has proved membership of the cluster, with the
-// cluster secret or a member's certificate. It is never true for a connection that a port keeper
-// relays.
+// cluster secret, a member's certificate or a super user. It is never true for a connection that a
+// port keeper relays.
 func (r *Request) FromPeer() bool { return r.Conn.member.Load() }
 
 // IsMember reports whether the peer has proved membership of the cluster on this connection. On a
@@ -72,7 +73,7 @@ func (t *TLS) NewClient(h Handler) *Client {
 // that grants access by address must call it before it runs.
 func (t *TLS) RestrictProxies() { t.cluster.restricted = true }
 
-// TrustRelays names the hosts whose port keepers are trusted unless a cluster secret is enforced.
+// TrustRelays names the hosts whose port keepers are trusted unless membership must be proved.
 // Call it before a server runs.
 func (t *TLS) TrustRelays(isReplica func(netip.Addr) bool) { t.cluster.isReplica = isReplica }
 
@@ -84,15 +85,18 @@ func (t *TLS) mayBeForeign(addr string) bool {
 	if t == nil || t.keys.ClusterAuthMode != inboundMode {
 		return false
 	}
-	allows := t.cluster.foreign.Load()
-	return allows != nil && (*allows)(addr)
+	return t.isNameServer(addr)
 }
 
 // ProxyPolicy returns the current rules for PROXY headers.
 func (t *TLS) ProxyPolicy() membership.ProxyPolicy {
+	keys := t.members().RelayKeys()
+	if users := t.users(); users != nil {
+		keys = append(keys, users.RelayKeys()...)
+	}
 	return membership.ProxyPolicy{
 		Restricted: t.cluster.restricted || len(t.cluster.proxies) > 0 || t.MembershipEnforced(),
-		Networks:   t.cluster.proxies, Keys: t.members().RelayKeys(),
+		Networks:   t.cluster.proxies, Keys: keys,
 	}
 }
 
@@ -140,9 +144,10 @@ func (t *TLS) clientAddr(nc *net.TCPConn, h proxyproto.Header, member bool) net.
 	if t == nil || member {
 		return net.TCPAddrFromAddrPort(h.Source)
 	}
-	from := nc.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	from := remoteIP(nc)
 	policy := t.ProxyPolicy()
-	keepersSign := len(policy.Keys) > 0 && t.MembershipEnforced()
+	needsProof := t.MembershipEnforced() || t.RequiresUser(from)
+	keepersSign := len(policy.Keys) > 0 && needsProof
 	fromKeeper := h.Tag == handoff.RelayTag || h.Tag == handoff.DismissTag
 	if policy.Allows(from, h) {
 		return net.TCPAddrFromAddrPort(h.Source)

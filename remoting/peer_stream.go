@@ -5,8 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-
-	"github.com/castor-mq/castor/internal/auth/membership"
 )
 
 // tlsHandshakeByte starts every TLS connection.
@@ -27,7 +25,7 @@ func (t *TLS) DialPeer(ctx context.Context, addr string, allowPlain bool) (net.C
 	if nc, err := t.dialMember(ctx, addr, nil, false); nc != nil || err != nil {
 		return nc, err
 	}
-	if nc, err := t.dialAsUser(ctx, addr); nc != nil || err != nil {
+	if nc, err := t.dialAsUser(ctx, addr, nil); nc != nil || err != nil {
 		return nc, err
 	}
 	var dialer net.Dialer
@@ -83,11 +81,15 @@ func (t *TLS) AcceptPeer(ctx context.Context, nc *net.TCPConn, allowPlain bool) 
 	}
 	stream := net.Conn(nc)
 	member := false
-	needsUser := t.users() != nil && t.users().Requires(nc.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap())
+	needsUser := t.RequiresUser(remoteIP(nc))
 	if first == tlsHandshakeByte {
+		var ordinary *tls.Config
+		if t.Mode() != TLSDisabled {
+			ordinary = t.Server()
+		}
 		socket := newBacklogConn(nc, nc)
 		var tc *tls.Conn
-		if tc, member, err = t.acceptTLSPeer(ctx, socket, allowPlain, needsUser); err != nil {
+		if tc, member, err = t.accept(ctx, socket, nc, ordinary, allowPlain, needsUser); err != nil {
 			return nil, err
 		}
 		stream = socket.nonblocking(tc)
@@ -105,30 +107,10 @@ func (t *TLS) AcceptPeer(ctx context.Context, nc *net.TCPConn, allowPlain bool) 
 		return nil, errNotMember
 	case needsUser:
 		return nil, errNoUser
+	case t.cluster.users.Load() != nil:
+		t.cluster.links.add(nc, "")
 	}
 	return stream, nil
-}
-
-// acceptTLSPeer runs the handshake of AcceptPeer, and reports whether the client has proved membership.
-func (t *TLS) acceptTLSPeer(
-	ctx context.Context, nc net.Conn, allowPlain, needsUser bool,
-) (tc *tls.Conn, member bool, err error) {
-	var ordinary *tls.Config
-	if t.Mode() != TLSDisabled {
-		ordinary = t.Server()
-	}
-	if t.users() != nil {
-		ordinary = t.offerUserProof(ordinary, allowPlain)
-	}
-	tc, member, err = t.members().Accept(ctx, nc, ordinary)
-	switch {
-	case err != nil:
-		return nil, false, err
-	case provesUser(tc):
-		proven, err := membership.CheckUser(tc, t.users(), needsUser && !member)
-		return tc, member || proven, err
-	}
-	return tc, member, nil
 }
 
 // handshake returns the decrypted stream of nc, which reads from tcp, and reports whether the client
@@ -142,7 +124,7 @@ func (s *Server) handshake(nc net.Conn, tcp *net.TCPConn) (stream net.Conn, memb
 	defer cancel()
 	shaking := &shakingConn{Conn: nc, gate: s.handshakes}
 	socket := newBacklogConn(shaking, tcp)
-	tc, member, err := s.cfg.Cluster.members().Accept(ctx, socket, ordinary)
+	tc, member, err := s.cfg.Cluster.accept(ctx, socket, tcp, ordinary, s.cfg.Mode != TLSEnforcing, false)
 	shaking.finish()
 	if err != nil {
 		return nil, false, err

@@ -52,6 +52,8 @@ type Adapter struct {
 	// IsPeer reports whether a replica of the group is registered at the address. Only those and
 	// members of the cluster may ask for a detour. It may be nil.
 	IsPeer func(netip.Addr) bool
+	// NeedsProof reports whether a replica at an address would have proved its membership. It may be nil.
+	NeedsProof func(netip.Addr) bool
 
 	detoured atomic.Int64
 }
@@ -117,6 +119,14 @@ func (a *Adapter) isReplicaAt(addr netip.Addr) bool { return a.IsReplica != nil 
 
 func (a *Adapter) isPeerAt(addr netip.Addr) bool { return a.IsPeer != nil && a.IsPeer(addr) }
 
+// isReplicaByAddress reports whether its address suffices to take the sender of a request for a replica.
+func (a *Adapter) isReplicaByAddress(r *remoting.Request, from netip.Addr) bool {
+	if a.NeedsProof != nil && a.NeedsProof(from) {
+		return false
+	}
+	return a.isReplicaAt(from) || a.isDetourOfPeer(r)
+}
+
 // clientAddr returns the peer's address, or that of the client for which a replica forwarded r.
 func (a *Adapter) clientAddr(r *remoting.Request) netip.AddrPort {
 	peer := peerAddr(r)
@@ -124,7 +134,7 @@ func (a *Adapter) clientAddr(r *remoting.Request) netip.AddrPort {
 	if !forwarded {
 		return peer
 	}
-	if !r.FromPeer() && !a.isReplicaAt(peer.Addr()) && !a.isDetourOfPeer(r) {
+	if !r.FromPeer() && !a.isReplicaByAddress(r, peer.Addr()) {
 		return peer
 	}
 	if client, err := netip.ParseAddrPort(text); err == nil && client.Addr().Zone() == "" {

@@ -85,7 +85,9 @@ func (c *Credentials) Accept(ctx context.Context, nc net.Conn, ordinary *tls.Con
 // MayBeOffered reports whether the bytes of a client's hello name a protocol of members. It proves nothing,
 // and only tells which handshakes should go first.
 func MayBeOffered(hello []byte) bool {
-	return bytes.Contains(hello, []byte(secretProtocol)) || bytes.Contains(hello, []byte(certificateProtocol))
+	return slices.ContainsFunc([]string{secretProtocol, certificateProtocol, UserProtocol}, func(name string) bool {
+		return bytes.Contains(hello, []byte(name))
+	})
 }
 
 // ErrTLSDisabled is returned by Accept for an ordinary TLS client of a server without TLS.

@@ -19,30 +19,36 @@ import (
 // sends nothing that depends on a password, so a stranger gets nothing from which to guess one.
 const UserProtocol = "castor-user/1"
 
+// The server answers with confirmation, or with one of these.
 const (
-	refusal          = 0
-	maxUserNameBytes = 1 << 10
+	refusal    = 0
+	toleration = 2 // The proof has failed, and the client may connect again without one.
 )
+
+const maxUserNameBytes = 1 << 10
 
 // ErrRefusedUser is the result of a proof that the server does not accept.
 var ErrRefusedUser = errors.New("the other broker does not know this one's user as a super user with that " +
 	"password; give all brokers the same innerClientAuthenticationCredentials")
 
-// Users is what a broker's users mean for its replication port.
+// Users is what the users of a broker or proxy mean for its links to brokers.
 type Users interface {
-	// Own returns the user that this broker proves. The name is empty if there is none.
+	// Own returns the user that this server proves. The name is empty if there is none. It must be quick.
 	Own() (name, password string)
 	// Passwords returns those with which a user proves membership. There are none for an ordinary user.
 	Passwords(name string) []string
 	// Requires reports whether a connection from an address needs a proof.
 	Requires(from netip.Addr) bool
+	// RelayKeys returns the keys of ProxyPolicy.
+	RelayKeys() [][]byte
 }
 
-// ProveUser runs the client's side on a connection that has negotiated UserProtocol.
-func ProveUser(ctx context.Context, tc *tls.Conn, name, password string) error {
+// ProveUser runs the client's side on a connection that has negotiated UserProtocol, and reports whether
+// the proof holds.
+func ProveUser(ctx context.Context, tc *tls.Conn, name, password string) (proven bool, _ error) {
 	proof, err := userProof(tc, password)
 	if err != nil {
-		return err
+		return false, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = tc.NetConn().Close() })
 	answer := make([]byte, 1)
@@ -55,38 +61,42 @@ func ProveUser(ctx context.Context, tc *tls.Conn, name, password string) error {
 	}
 	switch {
 	case err != nil:
-		return fmt.Errorf("prove this broker's user: %w", err)
-	case answer[0] != confirmation:
-		return ErrRefusedUser
+		return false, fmt.Errorf("prove this server's user: %w", err)
+	case answer[0] == refusal:
+		return false, ErrRefusedUser
 	}
-	return nil
+	return answer[0] == confirmation, nil
 }
 
-// CheckUser runs the server's side, and reports whether the proof holds. The client is told to go on if it
-// does, or if it is not required.
-func CheckUser(tc *tls.Conn, users Users, required bool) (proven bool, _ error) {
+// CheckUser runs the server's side, and returns the user that the client has proved, or "". Without one, the
+// client is told to connect again without a proof, unless one is required.
+func CheckUser(tc *tls.Conn, users Users, required bool) (name string, _ error) {
 	var size [2]byte
 	if _, err := io.ReadFull(tc, size[:]); err != nil {
-		return false, err
+		return "", err
 	}
 	n := int(size[0])<<8 | int(size[1])
 	if n > maxUserNameBytes {
-		return false, fmt.Errorf("the user's name in a proof of membership has %d bytes", n)
+		return "", fmt.Errorf("the user's name in a proof of membership has %d bytes", n)
 	}
 	claim := make([]byte, n+sha256.Size)
 	if _, err := io.ReadFull(tc, claim); err != nil {
-		return false, err
+		return "", err
 	}
-	proven = slices.ContainsFunc(users.Passwords(string(claim[:n])), func(password string) bool {
+	name = string(claim[:n])
+	proven := slices.ContainsFunc(users.Passwords(name), func(password string) bool {
 		want, err := userProof(tc, password)
 		return err == nil && hmac.Equal(want, claim[n:])
 	})
 	answer := byte(confirmation)
-	if required && !proven {
-		answer = refusal
+	if !proven {
+		name = ""
+		if answer = toleration; required {
+			answer = refusal
+		}
 	}
 	_, err := tc.Write([]byte{answer})
-	return proven, err
+	return name, err
 }
 
 func userProof(tc *tls.Conn, password string) ([]byte, error) {

@@ -1054,6 +1054,9 @@ var lockers = map[string][]string{
 	"remoting/peer.go": {
 		"refuseNonMember",
 	},
+	"remoting/peer_links.go": {
+		"add", "putBack", "take",
+	},
 	"remoting/polled.go": {
 		"startPollers",
 	},

@@ -63,7 +63,7 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, e
 	if !to.isCastor {
 		return marked.inner, req.Body, nil
 	}
-	if c.cfg.TLS.IsMember() {
+	if c.cfg.TLS.IsMember() || to.conn.IsMember() {
 		marked.addr = req.Caller.Addr.String()
 	}
 	return marked, req.Body, nil

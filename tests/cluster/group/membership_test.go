@@ -1,10 +1,15 @@
 package group
 
 import (
+	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -195,4 +200,32 @@ func TestNameServerAsksABrokerThatEnforcesTLS(t *testing.T) {
 		_, signed := c.As("root", "pw").Call(c.Names, code.GetNamesrvConfig, nil, nil)
 		return unsigned != nil && signed == nil
 	})
+}
+
+// The client has the address of the replicas. Their proof needs TLS, and so real time.
+func TestOnlyAMemberStatesTheAddressOfAClient(t *testing.T) {
+	f := startWithUsers(t, userKeys("inner"))
+	master := f.AwaitMaster("")
+	f.Served(master, code.UpdateAndCreateTopic, testcluster.NewTopic("T", 1), nil)
+	const near, far = "127.0.0.1", "192.0.2.7"
+	for _, source := range []string{near, far} { // Each user is named after the address that its rule allows.
+		f.OK(master, code.AuthCreateUser, &header.CreateUserRequest{Username: source}, []byte(`{"password":"pw"}`))
+		f.OK(master, code.AuthCreateACL, &header.CreateAclRequest{Subject: "User:" + source}, fmt.Appendf(nil,
+			`{"policies":[{"entries":[{"resource":"*","actions":["Pub"],"decision":"Allow","sourceIps":[%q]}]}]}`,
+			source))
+	}
+	for _, b := range f.Brokers {
+		f.until("a send from the allowed address", func() bool {
+			_, err := f.As(near, "pw").Call(b.Addr, code.SendMessage, testcluster.Send("T", 0), []byte("m"))
+			return err == nil
+		})
+	}
+	forged := rocketmq.WithFields(testcluster.Send("T", 0), rocketmq.HopField, far+":1")
+	reply := f.As(far, "pw").Reply(master, code.SendMessage, forged, []byte("m"))
+	check.Equal(t, "a send with a forged mark", code.Response(reply.Code), code.NoPermission)
+
+	relayed := f.Dial(master)
+	keeper := proxyproto.Header{Source: netip.MustParseAddrPort(far + ":1"), Tag: handoff.RelayTag}
+	check.Must(relayed.Write(append(keeper.Bytes(), 0)))
+	f.until("a forged header of a port keeper is refused", func() bool { return f.refusedPeers() > 0 })
 }
