@@ -40,7 +40,7 @@ func (b *Broker) connectTLS() {
 // connectUsers lets access control write to the log.
 func (b *Broker) connectUsers() {
 	b.access.Removals = b.store.Removals
-	b.access.Connect(b.journal, b.definitions)
+	b.access.Connect(b.journal, b.definitions, b.store.Level)
 }
 
 // connectProjections gives the projections what they need once recovery has ended.

@@ -42,7 +42,14 @@ type Auth struct {
 	AuthenticationStrategy string `conf:"authenticationStrategy" apply:"deny" scope:"process"`
 	// Java class. With either of Apache RocketMQ's, every request is checked.
 	AuthorizationStrategy string `conf:"authorizationStrategy" apply:"deny" scope:"process"`
+
+	// ProvidedKeyPath is no key. It is the file that KeyVariable names, whose keys follow those of authKeyPath.
+	ProvidedKeyPath string
 }
+
+// KeyVariable names the key file that castor server or the Helm chart provides. It is no setting, so that a
+// release which does not know it neither encrypts with it during an upgrade nor refuses the way back.
+const KeyVariable = "CASTOR_AUTH_KEY_FILE"
 
 // checkAuthClasses refuses plug-ins, which may enforce restrictions that would be lost.
 func (a *Auth) checkAuthClasses() error {

@@ -28,17 +28,21 @@ func TestBundleHasNoSecretOfAFailedStart(t *testing.T) {
 	c.boot("names", "./castor namesrv", "")
 	const broker = "./mqbroker -n HOST:9876"
 	for _, keys := range []string{
-		"clusterSecretFile=PLANTED", "authKeyPath=/PLANTED", "initAuthenticationUser=file:PLANTED",
+		"clusterSecretFile=PLANTED", "initAuthenticationUser=file:PLANTED",
 		"tls.server.certPath=bad.conf tls.server.keyPath=PLANTED",
 	} {
 		c.run("printf '%s\\n' bindAddress=HOST "+smallBroker+" "+keys+" >bad.conf; "+broker+" -c bad.conf", 1,
 			"PLANTED")
 	}
+	c.run("printf '%s\\n' bindAddress=HOST "+smallBroker+" authKeyPath=bad.conf/PLANTED >bad.conf; "+
+		broker+" -c bad.conf", 1, "not a directory")
 	const environment = "env TZ=PLANTED JAVA_OPT='-Dpwd=PLANTED -Dsecret:PLANTED' ROCKETMQ_TRACE_ON=PLANTED "
 	c.boot("broker", environment+broker+" PLANTED== -c PLANTED", smallBroker+" PLANTED:1 objectStoreSecrtKey=PLANTED")
 	c.awaitBroker()
 	c.run("./castor bundle -n HOST:9876 -cpu 0 -o - | tar xz && ! grep -r PLANTED castor-bundle-*", 0, "")
-	for _, cause := range []string{"authKeyPath: ******: no such file", "did you mean objectStoreSecretKey?"} {
+	for _, cause := range []string{
+		"authKeyPath: not a directory", "******: no such file", "did you mean objectStoreSecretKey?",
+	} {
 		c.run("cat castor-bundle-*/broker*/log.txt", 0, cause)
 	}
 }

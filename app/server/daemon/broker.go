@@ -31,6 +31,7 @@ func startBroker(ctx context.Context, d *daemon) error {
 	if err != nil {
 		return err
 	}
+	cfg.ProvidedKeyPath = os.Getenv(conf.KeyVariable)
 	waits, err := waitsWhenRetired()
 	if err != nil {
 		return err

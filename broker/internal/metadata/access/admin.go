@@ -108,8 +108,7 @@ func (s *Service) plan(b *batch, caller *auth.Caller, c change) error {
 	if c.Op == opCreate {
 		changes = append(changes, earlierSharedRules(f, after)...)
 	}
-	s.put(b, f, changes...)
-	return nil
+	return s.put(b, f, changes...)
 }
 
 // isValidUsername reports whether a user can have a name. An empty update checks only the name.

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/projection"
@@ -60,6 +61,7 @@ func open(t *testing.T, cfg conf.Auth, files map[string]string) (*fixture, error
 	if f.Service, f.logs = s, logs; err == nil {
 		// Unlike Connect, this starts no goroutine.
 		s.journal, s.definitions = f.Journal, f.Definitions
+		s.level = func() format.Level { return format.Current }
 	}
 	return f, err
 }

@@ -23,16 +23,19 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // storeUsers stores the configured users, and encrypts all passwords with the first key.
 func (s *Service) storeUsers(t *journal.Term) (pause time.Duration, _ error) {
+	pause = journal.Idle
+	if s.lacksKey() || s.postponesEncryption() {
+		pause = retryInterval
+	}
 	for _, u := range s.Users() {
 		err := s.write(t, userID(u.Name), func(b *batch) error {
-			s.put(b, nil, slices.Concat(s.planSeed(u.Name), s.planReseal(u.Name))...)
-			return nil
+			return s.put(b, nil, slices.Concat(s.planSeed(u.Name), s.planReseal(u.Name))...)
 		})
 		if err != nil {
 			return retryInterval, fmt.Errorf("store the user %q: %w", u.Name, err)
 		}
 	}
-	return journal.Idle, nil
+	return pause, nil
 }
 
 // planSeed creates a configured user that was never stored.
@@ -46,8 +49,11 @@ func (s *Service) planSeed(name string) []change {
 // planReseal stores a password again if the first key does not protect it.
 func (s *Service) planReseal(name string) []change {
 	e, _ := s.deps.State.get(name)
-	keys := s.deps.State.keys
+	keys := s.deps.State.keyring()
 	if len(keys) == 0 || e.user == nil || e.user.Secret == nil || keys[:1].open(name, e.sealed) != "" {
+		return nil
+	}
+	if s.postponesEncryption() {
 		return nil
 	}
 	return []change{{Op: opUpdate, UserInfo: body.UserInfo{Username: name, Password: e.user.Secret.Reveal()}}}

@@ -39,7 +39,9 @@ func (s *Service) UpdateQuotas(list []adminext.Quota) error {
 		}
 		for i := range list {
 			c := change{Op: opQuota, Quota: &list[i]}
-			s.put(b, describeChange(b, c, nil, ""), c)
+			if err := s.put(b, describeChange(b, c, nil, ""), c); err != nil {
+				return err
+			}
 		}
 		return nil
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/removal"
@@ -48,6 +49,7 @@ type Service struct {
 	deps           Deps
 	journal        *journal.Journal
 	definitions    *definition.Writer
+	level          func() format.Level
 	configured     map[string]*auth.User // Constant after New.
 	initial, inner auth.Credentials
 	controllers    atomic.Pointer[[]netip.Addr]
@@ -69,17 +71,12 @@ func New(d Deps) (_ *Service, err error) {
 	s := &Service{deps: d, configured: map[string]*auth.User{}}
 	s.admitted.users = map[string]*auth.User{}
 	s.admitted.quotas = map[string]bool{}
-	if cfg.AuthKeyPath != "" {
-		text, err := d.FS.ReadFile(cfg.AuthKeyPath)
-		if err == nil {
-			d.State.keys, err = parseKeyring(text)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read authKeyPath: %w", err)
-		}
-	}
 	if err := s.configureUsers(cfg); err != nil {
 		return nil, err
+	}
+	d.State.inner = s.inner
+	if err := s.loadKeys(); err != nil {
+		return nil, fmt.Errorf("read authKeyPath: %w", err)
 	}
 	s.Checker, err = auth.NewChecker(auth.Options{
 		Config: cfg.Auth, Home: cfg.RocketmqHome, FS: d.FS, Clock: d.Clock, Log: d.Log,
@@ -133,7 +130,8 @@ func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
 }
 
 // Connect lets the service write to the log. It must be called before the first term.
-func (s *Service) Connect(j *journal.Journal, definitions *definition.Writer) {
+func (s *Service) Connect(j *journal.Journal, definitions *definition.Writer, level func() format.Level) {
+	s.level = level
 	s.journal = j
 	s.definitions = definitions
 	j.Register("users", s)
@@ -187,7 +185,11 @@ func (s *Service) Run(ctx context.Context) error {
 	defer background.Wait()
 	background.Go(func() { s.WatchFiles(ctx, s.deps.State.signal) })
 	background.Go(func() { s.resolveControllers(ctx) })
+	background.Go(func() { s.awaitKeys(ctx) })
 	users := s.Users()
+	if s.Enabled() && s.keyPath() == "" && !s.deps.Config().AclEnable {
+		s.deps.Log.Warn("the log and its backups hold the users' passwords in plain text; set authKeyPath")
+	}
 	if s.Enabled() && len(users) == 0 {
 		s.deps.Log.Warn("access control is on but there are no users yet; set initAuthenticationUser")
 	}

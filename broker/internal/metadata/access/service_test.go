@@ -20,7 +20,6 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 		files map[string]string
 		want  string
 	}{
-		{keyed, nil, "authKeyPath: "},
 		{keyed, map[string]string{keyPath: "# none\n"}, "authKeyPath: the key file has no key"},
 		{keyed, map[string]string{keyPath: oldKey + "\n" + oldKey[1:]}, "line 2: a key must have at least 32"},
 		{keyed, map[string]string{keyPath: oldKey + " x"}, "line 1: "},
@@ -109,7 +108,7 @@ func TestStoredUserHidesAnAccountOfTheFiles(t *testing.T) {
 
 func TestMasterWarnsWhileUsersCannotBeStored(t *testing.T) {
 	f := check.Must(open(t, conf.Auth{InitAuthenticationUser: rootJSON}, nil))
-	f.Connect(f.Journal, f.Definitions)
+	f.Connect(f.Journal, f.Definitions, f.level)
 	f.Hold()
 	check.NoError(t, f.Store.Promote())
 	f.Term = f.Journal.NewTerm(1)
@@ -181,7 +180,7 @@ func TestReplicatedChangesEndConnections(t *testing.T) {
 	for name, revoke := range map[string]func(*fixture) error{
 		"record": func(f *fixture) error {
 			return f.write(f.Term, userID("app"), func(b *batch) error {
-				f.put(b, nil, change{Op: opDelete, UserInfo: body.UserInfo{Username: "app"}})
+				check.NoError(t, f.put(b, nil, change{Op: opDelete, UserInfo: body.UserInfo{Username: "app"}}))
 				return nil
 			})
 		},

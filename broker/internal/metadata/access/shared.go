@@ -232,8 +232,9 @@ func (s *Service) Adopt(term *journal.Term, news []definition.News) error {
 			f := b.Family(n.Kind, n.Name)
 			changes, err := s.planNews(f, n)
 			if err == nil {
-				s.put(b, f, changes...)
-			} else if malformed == nil {
+				err = s.put(b, f, changes...)
+			}
+			if err != nil && malformed == nil {
 				malformed = fmt.Errorf("%w (%.255q): %w", definition.ErrMalformed, n.Name, err)
 			}
 		}

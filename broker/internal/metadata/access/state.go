@@ -99,11 +99,12 @@ func (c *change) applyToPolicy(p *auth.Policy) (*auth.Policy, error) {
 
 // State holds the replicated users and quotas. It implements projection.State.
 type State struct {
-	keys    keyring          // Set before the store opens. Without keys, sealed passwords are only kept.
+	inner   auth.Credentials // Set before the store opens.
 	changed lifecycle.Signal // Holds a token after a change.
 	quotas  quota.Table
 
 	mu      sync.RWMutex
+	keys    keyring // Without keys, sealed passwords are only kept.
 	entries map[string]entry
 }
 
@@ -152,9 +153,57 @@ func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byt
 		return fmt.Errorf("change the user %.255q: %w", c.Username, err)
 	}
 	if e.user != nil || c.Op == opDelete {
-		entries[c.Username] = e
+		entries[c.Username] = s.withInnerPassword(e)
 	}
 	return nil
+}
+
+// withInnerPassword gives the inner user its configured password if no key decrypts the stored one.
+// The servers then still work together, and their tools can set new passwords.
+func (s *State) withInnerPassword(e entry) entry {
+	if e.user != nil && e.user.Secret == nil && e.user.Name == s.inner.AccessKey {
+		return e.withPassword(s.inner.SecretKey)
+	}
+	return e
+}
+
+func (e entry) withPassword(password string) entry {
+	u := *e.user
+	u.Secret = auth.NewSecret(password)
+	e.user = &u
+	return e
+}
+
+// setKeys also decrypts the passwords that were applied without the keys.
+func (s *State) setKeys(keys keyring) {
+	defer s.signal()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keys = keys
+	for name, e := range s.entries {
+		if password := keys.open(name, e.sealed); password != "" {
+			s.entries[name] = e.withPassword(password)
+		}
+	}
+}
+
+func (s *State) keyring() keyring {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.keys
+}
+
+// isInClear reports whether there are users, and none has an encrypted password.
+func (s *State) isInClear() (hasUsers bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, e := range s.entries {
+		if e.sealed != nil {
+			return false
+		}
+		hasUsers = hasUsers || e.user != nil
+	}
+	return hasUsers
 }
 
 // Encode implements projection.State.
@@ -182,14 +231,14 @@ func (s *State) Encode(dst []byte) []byte {
 func (s *State) Decode(data []byte) error {
 	entries := map[string]entry{}
 	quotas := new(quota.Table)
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for line := range bytes.Lines(data) {
 		if err := s.replay(entries, quotas, line); err != nil {
 			return err
 		}
 	}
 	defer s.signal()
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.entries = entries
 	s.quotas.Replace(quotas)
 	return nil

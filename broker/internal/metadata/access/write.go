@@ -85,12 +85,16 @@ func (s *Service) recordRemoval(c *change) {
 }
 
 // put adds changes to a batch, with the entries that describe them, which may be nil.
-func (s *Service) put(b *batch, f *definition.Family, changes ...change) {
+func (s *Service) put(b *batch, f *definition.Family, changes ...change) error {
+	stored, err := s.sealed(changes)
+	if err != nil {
+		return err
+	}
 	var ops []state.Change
-	for _, c := range changes {
-		s.deps.State.keys.seal(&c)
+	for _, c := range stored {
 		ops = append(ops, state.UserOp(string(c.encode())))
 	}
 	b.Put(f, ops...)
 	b.changes = append(b.changes, changes...)
+	return nil
 }
