@@ -1,30 +1,21 @@
 package hostcmd
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/app/cli/mint"
 	"github.com/castor-mq/castor/internal/base/pemfile"
 )
 
-const (
-	authorityYears = 20
-	// certificateYears stays within the 825 days that some clients accept.
-	certificateYears = 2
-	// clockSlack lets a machine whose clock is behind accept a new certificate.
-	clockSlack = 24 * time.Hour
-)
+// certificateYears stays within the 825 days that some clients accept.
+const certificateYears = 2
 
 // planAuthority creates the authority of a new cluster, or takes the operator's.
 func (c *clusterFiles) planAuthority(now time.Time) (err error) {
@@ -37,11 +28,7 @@ func (c *clusterFiles) planAuthority(now time.Time) (err error) {
 	case o.cert != "" && c.shared[authorityKeyFile] != nil && c.issuer() != nil:
 		delete(c.shared, authorityFile) // The operator's certificates replace those of the cluster's authority.
 	case o.cert == "" && len(c.shared[settingsFile])+len(c.shared[authorityFile])+len(c.shared[authorityKeyFile]) == 0:
-		c.shared[authorityFile], c.shared[authorityKeyFile], err = issue(&x509.Certificate{
-			Subject:   pkix.Name{CommonName: "Castor authority " + rand.Text()[:8]},
-			NotBefore: now.Add(-clockSlack), NotAfter: now.AddDate(authorityYears, 0, 0),
-			IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
-		}, nil)
+		c.shared[authorityFile], c.shared[authorityKeyFile], err = mint.Authority(now)
 	}
 	return err
 }
@@ -100,19 +87,7 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		return nil, nil, fmt.Errorf("%s has no CA (a pair of %s and %s) to sign the host's certificate; "+
 			"give -cert and -key", o.dir, authorityFile, authorityKeyFile)
 	}
-	leaf := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "Castor"}, NotBefore: now.Add(-clockSlack),
-		NotAfter: now.AddDate(certificateYears, 0, 0), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-	for _, n := range names {
-		if ip := net.ParseIP(n); ip != nil {
-			leaf.IPAddresses = append(leaf.IPAddresses, ip)
-		} else {
-			leaf.DNSNames = append(leaf.DNSNames, n)
-		}
-	}
-	return issue(leaf, issuer)
+	return mint.Certificate(issuer, names, now, certificateYears)
 }
 
 // uncovered returns the names of a host that its certificate lacks. That is no error, because
@@ -150,22 +125,4 @@ func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) 
 		err = errors.Join(err, pair.Leaf.VerifyHostname(name))
 	}
 	return err
-}
-
-// issue returns a certificate and its new key as PEM. Without an issuer, it signs itself.
-func issue(template *x509.Certificate, issuer *tls.Certificate) (cert, key []byte, _ error) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, nil, err
-	}
-	if issuer == nil {
-		issuer = &tls.Certificate{Leaf: template, PrivateKey: private}
-	}
-	certDER, err := x509.CreateCertificate(rand.Reader, template, issuer.Leaf, private.Public(), issuer.PrivateKey)
-	if err != nil {
-		return nil, nil, err
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(private)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), err
 }

@@ -3,7 +3,6 @@ package hostcmd
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
 	"embed"
 	"encoding/json"
 	"errors"
@@ -19,18 +18,20 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/castor-mq/castor/app/cli/mint"
 	"github.com/castor-mq/castor/app/server/host"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/textfile"
 )
 
-// The files of the cluster's folder. Each host gets a copy of the first five.
+// The files of the cluster's folder. Each host gets a copy of the first six.
 const (
 	settingsFile     = "castor.conf"
 	secretFile       = "cluster.secret"
 	adminFile        = "admin.json"
 	innerFile        = "inner.json"
+	authKeyFile      = host.KeyFile
 	authorityFile    = "ca.pem"
 	authorityKeyFile = "ca.key"
 	profileFile      = "profile"
@@ -44,13 +45,13 @@ const (
 	keepalivedFile = "keepalived.conf"
 )
 
-const adminUser = "admin"
-
 //go:embed templates
 var templates embed.FS
 
 func sharedFiles() []string {
-	return []string{settingsFile, secretFile, adminFile, innerFile, authorityFile, authorityKeyFile, profileFile}
+	return []string{
+		settingsFile, secretFile, adminFile, innerFile, authKeyFile, authorityFile, authorityKeyFile, profileFile,
+	}
 }
 
 // files holds contents by name.
@@ -86,6 +87,7 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	if err != nil {
 		return nil, err
 	}
+	former := c.shared[settingsFile]
 	if err := c.planSecrets(); err != nil {
 		return nil, err
 	}
@@ -93,6 +95,9 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 		return nil, err
 	}
 	if err := c.planSettings(); err != nil {
+		return nil, err
+	}
+	if err := c.planKey(former); err != nil {
 		return nil, err
 	}
 	c.planPriorities()
@@ -124,11 +129,7 @@ func readFiles(dir string, names ...string) (files, error) {
 
 // planSecrets makes the secrets of a new cluster. Those of an existing one must not change unnoticed.
 func (c *clusterFiles) planSecrets() error {
-	secrets := files{
-		secretFile: []byte(rand.Text() + rand.Text() + "\n"),
-		adminFile:  fmt.Appendf(nil, `{"username":%q,"password":%q}`+"\n", adminUser, rand.Text()),
-		innerFile:  fmt.Appendf(nil, `{"accessKey":"inner","secretKey":%q}`+"\n", rand.Text()),
-	}
+	secrets := files{secretFile: mint.Secret(), adminFile: mint.Admin(), innerFile: mint.Inner()}
 	if user := c.options.admin; user.AccessKey != "" {
 		text, _ := json.Marshal(map[string]string{"username": user.AccessKey, "password": user.SecretKey}) // Texts.
 		secrets[adminFile] = append(text, '\n')
@@ -139,13 +140,36 @@ func (c *clusterFiles) planSecrets() error {
 		switch {
 		case len(c.shared[name]) > 0:
 		case c.shared[settingsFile] != nil:
-			return fmt.Errorf("%s is missing or empty; copy it from /etc/castor on one of the hosts",
-				filepath.Join(c.options.dir, name))
+			return c.missing(name)
 		default:
 			c.shared[name] = secrets[name]
 		}
 	}
 	return nil
+}
+
+func (c *clusterFiles) missing(name string) error {
+	return fmt.Errorf("%s is missing or empty; copy it from /etc/castor on one of the hosts",
+		filepath.Join(c.options.dir, name))
+}
+
+// planKey makes the key that encrypts passwords, unless the operator has one elsewhere. former has the
+// settings of an existing folder. If they name no key, its hosts have derived theirs, and the folder does so too.
+func (c *clusterFiles) planKey(former []byte) (err error) {
+	before, _ := valuesOf(former) // planSettings has parsed them.
+	switch {
+	case c.settings["authKeyPath"] != authKeyFile || len(c.shared[authKeyFile]) > 0:
+	case former == nil:
+		c.shared[authKeyFile] = mint.Secret()
+	case before["authKeyPath"] != "":
+		return c.missing(authKeyFile)
+	default:
+		c.shared[authKeyFile], err = host.DeriveKey(c.shared[secretFile])
+		c.warnings = append(c.warnings, fmt.Sprintf("the folder has got the key that encrypts passwords, %s.\n"+
+			"If you have replaced the cluster secret since the hosts were upgraded, copy %[1]s from the dataDir\n"+
+			"of a host over it, and repeat this command.", authKeyFile))
+	}
+	return err
 }
 
 // planSettings edits the settings that all hosts have, and keeps the operator's other lines.
@@ -169,6 +193,9 @@ func (c *clusterFiles) planSettings() (err error) {
 	if cmp.Or(o.settings["clusterAuthMode"], before["clusterAuthMode"]) == inbound {
 		// The other cluster's certificates need not be of this authority.
 		changes = map[string]string{"hosts": changes["hosts"]}
+	}
+	if cmp.Or(before["authKeyPath"], before["broker.authKeyPath"]) == "" {
+		changes["authKeyPath"] = authKeyFile
 	}
 	if added := addedHosts(before, o.hosts); added != before["addedHosts"] {
 		changes["addedHosts"] = added
@@ -270,7 +297,7 @@ func (c *clusterFiles) planPriorities() {
 // planHost completes the folder of a host.
 func (c *clusterFiles) planHost(name string, now time.Time) error {
 	old, err := readFiles(filepath.Join(c.options.dir, name),
-		settingsFile, secretFile, adminFile, innerFile, authorityFile, certFile, keyFile)
+		settingsFile, secretFile, adminFile, innerFile, authKeyFile, authorityFile, certFile, keyFile)
 	if err != nil {
 		return err
 	}
@@ -282,7 +309,7 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("castor init cannot prepare the certificate of %s: %w", name, err)
 	}
-	for _, copied := range []string{secretFile, adminFile, innerFile, authorityFile} {
+	for _, copied := range []string{secretFile, adminFile, innerFile, authKeyFile, authorityFile} {
 		if c.shared[copied] != nil {
 			next[copied] = c.shared[copied]
 		}
@@ -297,7 +324,7 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 		})
 	}
 	switch {
-	case !sameSettings(old[settingsFile], next[settingsFile]) || differ(secretFile, adminFile, innerFile):
+	case !sameSettings(old[settingsFile], next[settingsFile]) || differ(secretFile, adminFile, innerFile, authKeyFile):
 		c.changed = append(c.changed, changedHost{name, ""})
 	case differ(authorityFile, certFile, keyFile):
 		c.changed = append(c.changed, changedHost{name, "certificate"})
@@ -322,8 +349,12 @@ func sameSettings(old, next []byte) bool {
 
 // planScripts adds the files that install a host's folder.
 func (c *clusterFiles) planScripts(next files, name string) error {
+	secrets := []string{secretFile, adminFile, innerFile}
+	if next[authKeyFile] != nil {
+		secrets = append(secrets, authKeyFile)
+	}
 	data := map[string]any{
-		"Host": name, "Address": "", "SecretFiles": strings.Join([]string{secretFile, adminFile, innerFile}, " "),
+		"Host": name, "Address": "", "SecretFiles": strings.Join(secrets, " "),
 		"CertificateFiles": keyFile + " " + certFile,
 	}
 	if next[authorityFile] != nil {

@@ -329,3 +329,29 @@ func TestInitWarnsOfLikelyMistakes(t *testing.T) {
 	f.write(adminFile, `{"username":"admin","password":"example-9"}`)
 	f.has(f.init("a"), "have different passwords")
 }
+
+func TestEveryHostGetsTheKeyForPasswords(t *testing.T) {
+	f := newFolder(t)
+	f.init("a b c")
+	key := f.read(authKeyFile)
+	f.init("a b c d e")
+	check.Equal(t, "key of an added host", f.read("e/auth.key"), key)
+	f.has(f.read("e/castor.conf"), "\nauthKeyPath=auth.key\n")
+	f.has(f.read("e/install"), "inner.json auth.key\n")
+
+	check.NoError(t, os.Remove(filepath.Join(f.dir, authKeyFile)))
+	f.refuses("a b c d e", "auth.key is missing or empty")
+
+	earlier := strings.Replace(f.read(settingsFile), "authKeyPath=auth.key\n", "", 1)
+	check.NoError(t, os.WriteFile(filepath.Join(f.dir, settingsFile), []byte(earlier), 0o600))
+	f.has(f.init("a b c d e"), "has got the key", "ssh a sudo")
+	derived := check.Must(host.DeriveKey([]byte(f.read(secretFile))))
+	check.Equal(t, "key of an earlier folder", f.read("a/auth.key"), string(derived))
+	f.has(f.read("a/castor.conf"), "\nauthKeyPath=auth.key\n")
+
+	own := newFolder(t)
+	own.init("a -set authKeyPath=/own")
+	own.init("a")
+	own.has(own.read("a/castor.conf"), "\nauthKeyPath=/own\n")
+	own.has(own.read("a/install"), "inner.json\n")
+}

@@ -39,6 +39,7 @@
 //	container.go the settings of a container, which has no file (pure)
 //	parts.go     the keys of each part (pure)
 //	folder.go    the derived files in dataDir
+//	key.go       the key for passwords, if the file names none
 //	server.go    the order of start and stop
 //	process.go   running one part
 //	report.go    what the service manager is told

@@ -21,7 +21,7 @@ import (
 
 const (
 	partsFolder = "parts"
-	derivedNote = "# castor server derives this file from the host's file. Edit that one.\n"
+	derivedNote = "# Castor derives this file from the host's file or the chart's values. Edit those.\n"
 )
 
 func (f *File) partPath(name string) string { return filepath.Join(f.DataDir, partsFolder, name) }
@@ -37,10 +37,6 @@ func (f *File) configPath(part string) string {
 }
 
 // writeConfig writes the file of a part that does not run, and returns the keys that keep a value from run time.
-//
-// A daemon saves changes at run time in its file. A second file, the base, has the keys without
-// those changes. The base is written last, so after a crash between the two writes, the next call
-// has the same result.
 func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error) {
 	path := f.configPath(part)
 	next := f.keys(part, hosts)
@@ -54,7 +50,16 @@ func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error)
 		}
 		return nil, WritePrivate(path, append(text, '\n'))
 	}
-	basePath := f.partPath(part + ".base")
+	return WriteKeepingChanges(path, f.partPath(part+".base"), next)
+}
+
+// WriteKeepingChanges writes the file of a daemon that does not run, and returns the keys that keep a
+// value from run time.
+//
+// A daemon saves changes at run time in its file. A second file, the base, has the keys without
+// those changes. The base is written last, so after a crash between the two writes, the next call
+// has the same result.
+func WriteKeepingChanges(path, basePath string, next map[string]string) (kept []string, _ error) {
 	base, baseErr := readKeys(basePath)
 	live, liveErr := readKeys(path)
 	if err := errors.Join(baseErr, liveErr); err != nil {
@@ -86,7 +91,7 @@ func readKeys(path string) (keys, error) {
 	text, notText := textfile.Decode(data)
 	properties, err := conf.ParseProperties(text)
 	if err = cmp.Or(notText, err); err != nil {
-		return nil, fmt.Errorf("%s is damaged; remove it, and castor server writes it again: %w", path, err)
+		return nil, fmt.Errorf("%s is damaged; remove it, and the next start writes it again: %w", path, err)
 	}
 	all := keys{}
 	for _, p := range properties {

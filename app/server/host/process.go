@@ -190,6 +190,9 @@ func (s *Server) environment(p *part) []string {
 	if p.name == Console {
 		return append(env, cli.ProfileVariable+"="+s.file.profilePath(), "NAMESRV_ADDR=")
 	}
+	if p.name == Broker && exists(s.file.keyPath()) {
+		env = append(env, conf.KeyVariable+"="+s.file.keyPath())
+	}
 	// These settings turn the part's endpoint on. They name the port of the server's own.
 	port := strconv.Itoa(s.file.MetricsPort)
 	return append(env, ProbeVariable+"="+p.socket,

@@ -109,6 +109,11 @@ func (s *Server) prepare() error {
 	if err := f.writeProfile(s.broker, hosts); err != nil {
 		return explainPermission(err)
 	}
+	if err := f.provideKey(s.broker); err != nil {
+		// A host must start on a full disk. Its broker then lacks the key, as after its loss.
+		s.log.Error("the key that encrypts passwords was not created, so this host may refuse users; "+
+			"correct the cause and restart it", zap.Error(err))
+	}
 	for _, name := range f.parts() {
 		if err := f.checkPort(name); err != nil {
 			return err

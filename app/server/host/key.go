@@ -1,0 +1,68 @@
+package host
+
+import (
+	"crypto/hkdf"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/textfile"
+)
+
+// KeyFile is the name of the file with the key that encrypts passwords.
+const KeyFile = "auth.key"
+
+// DeriveKey returns the key file of a cluster that was set up without one. It follows from the first
+// secret in a file that all hosts have, so they agree on it without an exchange.
+func DeriveKey(secrets []byte) ([]byte, error) {
+	text, err := textfile.DecodeJoined(secrets)
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			key, err := hkdf.Key(sha256.New, []byte(line), nil, "castor password key", sha256.Size)
+			return fmt.Appendf(nil, "%x\n", key), err
+		}
+	}
+	return nil, errors.New("the file holds no secret")
+}
+
+func (f *File) keyPath() string { return filepath.Join(f.DataDir, KeyFile) }
+
+// provideKey gives a key to a host of castor init, or to a container with users, whose settings name none.
+// The key is derived only once, so it outlasts a change of the secret.
+func (f *File) provideKey(broker *conf.Broker) error {
+	if stored, _ := os.ReadFile(f.keyPath()); len(stored) > 0 || broker.AuthKeyPath != "" {
+		return nil
+	}
+	source, err := f.keySource(broker)
+	if err != nil || len(source) == 0 {
+		return err
+	}
+	key, err := DeriveKey(source)
+	if err != nil {
+		return err
+	}
+	return WritePrivate(f.keyPath(), key)
+}
+
+// keySource returns nothing for an operator's own files. Their hosts may get users and a secret one
+// at a time, and a host without the key would refuse every user.
+func (f *File) keySource(broker *conf.Broker) ([]byte, error) {
+	isFromInit := f.value(Broker, "clusterSecretFile", "") == "cluster.secret" &&
+		f.value(Broker, "innerClientAuthenticationCredentials", "") == "file:inner.json"
+	if isFromInit {
+		return os.ReadFile(broker.ClusterSecretFile)
+	}
+	inner, err := auth.ParseCredentials(broker.InnerClientAuthenticationCredentials)
+	if isContainer := f.clientHost != ""; err != nil || !isContainer || inner.SecretKey == "" {
+		return nil, err
+	}
+	return fmt.Appendf(nil, "%x", inner.SecretKey), nil
+}
