@@ -10,6 +10,9 @@ mkdir -p store logs namesrv controller DLedgerController
 for version in 4.9.{0..8} 5.0.0 5.1.{0..4} 5.2.0 5.3.{0..4} 5.4.0 5.5.0; do
   [ -e "rocketmq-$version" ] || ln -s "rocketmq-$ROCKETMQ_VERSION" "rocketmq-$version"
 done
+# A container's loopback leads nowhere. Its network and its published ports decide who reaches it.
+conf=rocketmq-$ROCKETMQ_VERSION/conf
+sed -i -E '/^# .*(loopback|you remove)|bindAddress|^brokerIP1=/d' "$conf"/{broker.conf,namesrv.conf,rmq-proxy.json}
 # The tools find the profile of a whole server here.
 mkdir .castor
 ln -s ../store/server/profile .castor/profile
