@@ -97,7 +97,7 @@ func operatorCommands() []cli.Command {
 		Name: "group", Brief: "add, retire or rebalance broker groups; for consumer groups, see consumer",
 		Sub: groupcmd.Commands(cli.OS()),
 	}, {
-		Name: "kube", Brief: "check a change of a Helm release, or find the zone of a pod",
+		Name: "kube", Brief: "the commands that the Helm chart runs",
 		Sub: kubecmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
 		Name: "backup", Brief: "copy a running broker group's messages and state to a file", Run: runBackup,

@@ -1,5 +1,5 @@
-# The recommended cluster: TLS, members and users only, with gRPC, the console and zones.
-# docs/deploy/kubernetes.md creates the Secrets, and castor/values.yaml explains all values.
+# The chart's default cluster, but with Secrets of your own.
+# docs/deploy/kubernetes.md creates them, and castor/values.yaml explains all values.
 strict: true
 tlsSecret: mq-tls
 clusterSecret: mq-cluster

@@ -14,18 +14,20 @@ from tests.lib import REPOSITORY, manual
 CHART = REPOSITORY / "deploy/helm/castor"
 PROTECTED = f"--values={CHART.parent}/protected.yaml"
 RECORD = "Secret", "mq-check.last"
-TEMPLATE = "helm", "template", "--namespace=prod", "--set=image.repository=castor", "mq"
+DEFAULTS = "helm", "template", "--namespace=prod", "--set=image.repository=castor", "mq"
+TEMPLATE = *DEFAULTS, f"--values={Path(__file__).with_name('bare.yaml')}"
 
 
-def render(*options: str, chart: Path = CHART, hooks: bool = False) -> dict[tuple[str, str], Any]:
-    """Returns the chart's objects by kind and name."""
-    text = run(*TEMPLATE, chart, f"--no-hooks={not hooks}", *options)
+def render(*options: str, chart: Path = CHART, hooks: bool = False, bare: bool = True) -> dict[tuple[str, str], Any]:
+    """Returns the chart's objects by kind and name. Unless bare is false, they start from bare.yaml."""
+    text = run(*(TEMPLATE if bare else DEFAULTS), chart, f"--no-hooks={not hooks}", *options)
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
 
 
 def templates(objects):
     """Returns the pod templates by the name of their set."""
-    return {name: item["spec"]["template"] for (_, name), item in objects.items() if "template" in item.get("spec", {})}
+    return {name: item["spec"]["template"] for (kind, name), item in objects.items()
+            if kind in ("StatefulSet", "Deployment")}
 
 
 class ChartTest(unittest.TestCase):
@@ -33,6 +35,32 @@ class ChartTest(unittest.TestCase):
         page, heading = "deploy/kubernetes.md", "Installing"
         said = run("sh", "-c", manual.blocks(page, heading)[0].strip() + " --dry-run=client", cwd=REPOSITORY)
         manual.compare(page, heading, [said[said.rindex("NOTES:"):], None])
+
+    def test_the_default_is_the_recommended_cluster(self) -> None:
+        def servers(*options: str) -> Any:
+            pods = templates(render(*options, bare=False))
+            for pod in pods.values():
+                for volume in pod["spec"]["volumes"]:
+                    volume.get("secret", {}).pop("items", None)
+            return pods
+
+        self.assertEqual(servers(), servers(f"--values={CHART.parent}/recommended.yaml"))
+        objects = render(bare=False, hooks=True)
+        self.assertEqual(render(bare=False, hooks=True), objects)  # No sync from Git changes anything.
+        self.assertEqual(objects["Role", "mq-secrets"]["rules"],
+                         [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}])
+        self.assertNotIn("ca.key", str(objects))
+        self.assertEqual(str(objects).count("'items': [{'key': 'tls.crt'"), str(objects).count("'secretName': 'mq-tls"))
+
+    def test_the_chart_creates_only_the_secrets_that_the_values_lack(self) -> None:
+        own = "tlsSecret=a,clusterSecret=b,usersSecret=c"
+        for options, created in {
+            "open=false": "certificate key membership users", "certManager.issuerRef.name=ca": "key membership users",
+            own: "key", f"{own},keySecret=d": "", "open=true": "", "open=true,usersSecret=c": "key",
+        }.items():
+            jobs = [item for (kind, _), item in render(f"--set={options}", bare=False).items() if kind == "Job"]
+            self.assertEqual(" ".join(re.findall(r"'-(\w+)=mq-(?:tls|key|cluster|users)'", str(jobs))), created)
+        self.assertRaisesRegex(Exception, "or open=true", render, "--set=beside=ns0:9876", bare=False)
 
     def test_proxies_need_no_storage(self):
         objects = render("--set=proxy.replicas=2,proxy.config.maxMessageSize=8388608")
@@ -130,8 +158,9 @@ class ChartTest(unittest.TestCase):
         for name, pod in templates(render(PROTECTED, "--set=proxy.replicas=1")).items():
             (container,) = pod["spec"]["containers"]
             users = ["mq-users"] if container["name"] in ("broker", "proxy") else []
+            key = ["mq-key"] if container["name"] == "broker" else []
             secrets = [volume["secret"]["secretName"] for volume in pod["spec"]["volumes"] if "secret" in volume]
-            self.assertCountEqual(secrets, ["mq-tls", "mq-cluster", *users], name)
+            self.assertCountEqual(secrets, ["mq-tls", "mq-cluster", *users, *key], name)
             fixed = [Path(mount["mountPath"]).name for mount in container["volumeMounts"] if "subPath" in mount]
             self.assertEqual(fixed, ["tools.yml"] * len(users))
 

@@ -100,6 +100,31 @@ class GitTest(unittest.TestCase):
         (container,) = named(render(variable, hooks=True), "Pod", "upgrade")["spec"]["containers"]
         self.assertIn("'name': 'later', 'optional': True", str(container["env"]))
 
+    def test_an_open_release_is_not_closed_unasked(self) -> None:
+        closed, permissive = "--set=open=false", "--set=tlsMode=permissive,clusterAuthMode=permissive"
+        self.passes(closed)  # The first sync.
+        self.sync()
+        self.start_pods()
+        self.passes()
+        self.refused("set open=true", closed)
+        self.refused("set open=true", closed, "--set=tlsMode=permissive")
+        self.passes(closed, permissive)
+        self.sync(closed, permissive)
+        self.stored |= SECRETS
+        self.passes(closed)
+
+    def test_the_claim_of_the_backups_does_not_leave_the_release(self) -> None:
+        schedule = "--set=backup.schedule=@daily"
+        self.sync(schedule)
+        self.refused("The claim mq-backup would leave")
+        self.refused("The claim mq-backup would leave", schedule, "--set=backup.existingClaim=mq-backup")
+        remedy = schedule, "--set=" + self.refused(r"(backup.merge\S+)\. ")
+        self.passes(*remedy)
+        self.assertTrue(render(*remedy)["CronJob", "mq-backup"]["spec"]["suspend"])
+        self.assertIn(("PersistentVolumeClaim", "mq-backup"), render(*remedy))
+        self.sync(schedule, "--set=backup.existingClaim=own")
+        self.passes()
+
     def test_another_domain_is_refused(self) -> None:
         self.passes("--set=clusterDomain=example.local")
         self.start_pods()

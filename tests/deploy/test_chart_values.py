@@ -102,8 +102,8 @@ class ValuesTest(unittest.TestCase):
             (old := self.folder / number).mkdir()
             run("sh", "-ec", f"git archive {commit}:deploy/helm/castor | tar -x -C {old}", cwd=REPOSITORY)
             shutil.copy(old / "values.yaml", reused)  # As --reuse-values does.
-            self.assertEqual(immutable(render(options, "--set=strict=true", chart=reused)),
-                             immutable(render(options, chart=old)), number)
+            self.assertEqual(immutable(render(options, "--set=strict=true,open=true", chart=reused, bare=False)),
+                             immutable(render(options, chart=old, bare=False)), number)
         self.assertEqual(render(*EVERYTHING, chart=reused, hooks=True), render(*EVERYTHING, hooks=True))
 
     def test_the_manuals_example_merges_into_every_object(self) -> None:

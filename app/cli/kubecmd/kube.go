@@ -20,6 +20,17 @@ func Commands(env cli.Env) []cli.Command {
 		Example: "castor kube check -cluster DefaultCluster -groups broker-a=3 -controllers 3 -namesrvs 2 -proxies 0",
 		Run:     func(ctx context.Context, args []string) error { return runCheck(ctx, env, args) },
 	}, {
+		Name: "secrets", Brief: "create those Secrets of a release that do not exist yet",
+		Details: "It works in the namespace $CASTOR_NAMESPACE, and neither reads nor changes an existing Secret.",
+		Example: "castor kube secrets -key mq-key -certificate mq-tls -host mq-proxy",
+		Run:     func(ctx context.Context, args []string) error { return runSecrets(ctx, env, args) },
+	}, {
+		Name: "keep", Brief: "write a server's file, and keep the settings that were changed at run time",
+		Details: "Such a setting lasts until -from changes it too. Passwords stay out of the file.\n" +
+			"The command prints them as variables for a shell.",
+		Example: "castor kube keep -from run/castor.conf -to store/.settings/castor.conf",
+		Run:     func(_ context.Context, args []string) error { return runKeep(env, args) },
+	}, {
 		Name: "zone", Brief: "print the zone of this pod's node",
 		Details: "It asks the API server for the node $CASTOR_NODE. The pod's service account must be able to get it.",
 		Example: "castor kube zone",

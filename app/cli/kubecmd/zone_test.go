@@ -45,7 +45,7 @@ func TestZone(t *testing.T) {
 		{host, "n1", "bad", authority, "", 1, "403 Forbidden"},
 		{host, "n1", "good", "", "", 1, "has no certificate"},
 		{"localhost", "n1", "good", authority, "", 1, "failed to verify certificate"},
-		{host, "cut", "good", authority, "", 1, "unexpected EOF"},
+		{host, "cut", "good", authority, "", 1, "unexpected end"},
 		{host, "moved", "good", authority, "", 1, "302 Found"},
 		{host, "", "good", authority, "", 1, "CASTOR_NODE is not set"},
 	} {

@@ -11,11 +11,13 @@ clusterDomain: any
 antiAffinity: any
 topologyKey: any
 zones: {enabled: any, label: any}
+open: any
 tlsSecret: any
 tlsMode: any
 clusterSecret: any
 clusterAuthMode: any
 usersSecret: any
+keySecret: any
 certManager: {issuerRef: {name: any, kind: any, group: any}, hosts: any, merge: {all: any, certificate: any}}
 outside: {host: any, nodePorts: any}
 terminationGracePeriodSeconds: any
@@ -25,6 +27,7 @@ dashboards: {enabled: any, merge: {all: any, config: any}}
 hooks:
   merge: &pod {all: any, pod: any, container: any}
 merge: *pod
+secrets: {merge: {<<: *pod, job: any, serviceAccount: any, role: any, roleBinding: any}}
 apply: {definitions: any, passwordsSecret: any, merge: {<<: *pod, config: any}}
 console: {enabled: any, hosts: any, merge: {<<: *pod, deployment: any, service: any}}
 backup:

@@ -25,7 +25,7 @@ topologyKey: kubernetes.io/hostname
 # The pods of each set spread over the zones where they can.
 zones:
   # Tells each broker its zone. This creates a ClusterRole that may read nodes.
-  enabled: false
+  enabled: true
   label: topology.kubernetes.io/zone
 
 # Fields for every object (all), every pod (pod) and the main container of every pod (container).
@@ -36,7 +36,16 @@ merge: {}
 hooks:
   merge: {}
 
-# These name Secrets that exist in the release's namespace. See docs/deploy/kubernetes.md.
+# The Job that creates the Secrets which the values below do not name. It may create Secrets, but not read them.
+secrets:
+  merge: {}
+
+# With true, the cluster has only the protection of the Secrets that you name below. Without any,
+# everyone who reaches it can send, read and delete everything.
+open: false
+
+# These name Secrets of your own in the release's namespace. For each empty one, the chart creates
+# RELEASE-tls, RELEASE-cluster, RELEASE-users or RELEASE-key once. See docs/deploy/kubernetes.md.
 #
 # The certificate of all servers: tls.crt, tls.key and optionally ca.crt, as cert-manager writes them.
 # With ca.crt, servers and the tools in their pods check the certificates of the servers that they call.
@@ -52,11 +61,14 @@ clusterAuthMode: enforcing
 # With an enforced clusterSecret, this turns on authenticationEnabled and authorizationEnabled.
 # Otherwise the cluster stays OPEN, unless the config of brokers and proxies turns them on.
 usersSecret: ""
+# The key auth.key, with which brokers encrypt the passwords that they store.
+keySecret: ""
 
 certManager:
   # With an issuer, such as {name: company, kind: ClusterIssuer}, cert-manager writes and renews tlsSecret.
   issuerRef: {}
   # Names and addresses beside those of the Services, outside.host and console.hosts.
+  # They also count for the certificate that the chart creates.
   hosts: []
 
 # Serves remoting clients outside Kubernetes through node ports. See docs/deploy/kubernetes.md.
@@ -81,7 +93,7 @@ dashboards:
 
 console:
   # On port 8082 of the Service RELEASE-console. It has HTTPS and a login if the brokers have TLS and users.
-  enabled: false
+  enabled: true
   # Further names that browsers use, such as that of an Ingress.
   hosts: []
 
@@ -137,7 +149,7 @@ broker:
 
 proxy:
   # gRPC clients need at least one. They connect to port 8081 of the Service RELEASE-proxy.
-  replicas: 0
+  replicas: 2
   serviceType: ClusterIP
   config: {}
   resources:

@@ -22,6 +22,7 @@ from tests.deploy.kube.story import (
 from tests.lib import REPOSITORY, manual
 from tests.lib.checks import check, expect, until
 
+OWN_SECRETS = "-f deploy/helm/recommended.yaml"
 ANY_USER = """--set-json 'merge.pod.spec.securityContext={"runAsUser": 54321, "runAsGroup": 0, "fsGroup": 54321}'"""
 # Helm runs no hook unless Kubernetes knows every kind of the chart's objects.
 CERTIFICATE_KIND = json.dumps({
@@ -37,7 +38,7 @@ def install(release: Release) -> None:
     """The pods run under the restricted level, as a user that the image lacks. The brokers know their zones."""
     release.sh(RESTRICT)
     protection.create_secrets(release)
-    text = release.follow("Installing", replace={"--wait": f"{SITE_VALUES} {ANY_USER} --wait"})
+    text = release.follow("Installing", replace={"--wait": f"{OWN_SECRETS} {SITE_VALUES} {ANY_USER} --wait"})
     text += release.follow("Installing", 1)
     check("all is well" in text and "WARNING" not in text, text)
     release.settle("broker-a")

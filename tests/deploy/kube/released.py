@@ -21,7 +21,8 @@ def new_chart(release: Release, load: Load) -> None:
     """This chart takes over with the old values and the old image. All roles roll at once, and no send fails."""
     old = release.pods()
     release.refuses(UPGRADE, '"broker.replicaCount" is unknown')
-    release.sh(f"{UNSET} --set broker.replicaCount=null,zones.enabled=true {WAIT}")
+    release.refuses(f"{UNSET} --set broker.replicaCount=null", "set open=true")
+    release.sh(f"{UNSET} --set broker.replicaCount=null,open=true,console.enabled=false {WAIT}")
     release.await_replacement(old)
     load.finish()
 

@@ -18,6 +18,23 @@ refuse() {
 
 if ! runs namesrv 0 && runs namesrv 0 ""; then refuse "The pods have no names in $DOMAIN. Correct clusterDomain."; fi
 
+# ENFORCED lists the folders of the chart's own Secrets without which a client or a server would be refused.
+for folder in $ENFORCED; do
+  for pod in /tool/last/*.pod; do
+    if grep -qs '"name":"broker"' "$pod" && ! grep -q "\"name\":\"$folder\"" "$pod"; then
+      refuse "This release runs without TLS, a cluster secret or users, and the chart would now require them." \
+        "To leave it as it is, set $OPEN_KEY=true." \
+        "To close it, follow \"Protecting a running cluster\" in docs/deploy/kubernetes.md."
+    fi
+  done
+done
+
+# Helm itself keeps the claim, and only Helm has an OVERRIDE.
+if [ -z "$OVERRIDE" ] && [ -e /tool/last/backup.claim ] && [ ! -e /home/rocketmq/conf/backup.claim ]; then
+  refuse "The claim $(cat /tool/last/backup.claim) would leave the release, so kubectl apply --prune would delete" \
+    "the backups. To stop making backups, keep backup.schedule and set backup.merge.cronJob.spec.suspend=true."
+fi
+
 # SECRETS lists FOLDER=NAME. Argo CD also runs this before the first sync, which may bring them.
 for secret in $SECRETS; do
   [ -z "$(ls "/home/rocketmq/${secret%=*}")" ] || continue
@@ -28,6 +45,13 @@ for secret in $SECRETS; do
   echo "No broker runs, and the Secret ${secret#*=} does not exist yet, so nothing was compared."
   exit
 done
+
+# The chart creates its own Secrets after this check. A cluster that runs with others then refuses this pod.
+if [ -d /home/rocketmq/membership ] && [ -z "$(ls /home/rocketmq/membership)" ]; then
+  sed -i '/^cluster/d' /tmp/tls.properties
+  [ -s /tmp/tls.properties ] || unset TLS_CONFIG_FILE
+fi
+[ -e /tmp/conf/tools.yml ] || rm -f /tmp/conf/tools.yml
 
 if ! castor kube check -h 2>&1 | grep -q -e -last; then
   refuse "This image is too old for this chart, which needs Castor 0.7.0 or later."

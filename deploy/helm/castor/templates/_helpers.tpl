@@ -55,10 +55,19 @@ castor/set: {{ .set | quote }}
 {{ .Values.beside | default (include "castor.addresses" (dict "root" . "set" "namesrv" "port" 9876)) }}
 {{- end }}
 
-{{/* Replaces the defaults that do not fit beside Apache RocketMQ. Every file that prints objects begins with it. */}}
+{{/* Completes the values. Every file that prints objects begins with it. */}}
+{{- define "castor.defaults" -}}
+{{- include "castor.nameSecrets" . -}}
+{{- include "castor.beside" . -}}
+{{- end }}
+
+{{/* Replaces the defaults that do not fit beside Apache RocketMQ. */}}
 {{- define "castor.beside" -}}
 {{- with $all := and .Values.beside .Values -}}
   {{- if ($all.outside).host }}{{ fail "outside.host needs Castor's name servers, so it does not work with beside" }}{{ end -}}
+  {{- if (include "castor.generated" $ | fromJson).users -}}
+    {{- fail "with beside, give usersSecret with a super user of Apache's cluster, or open=true if that has no users" -}}
+  {{- end -}}
   {{- if eq $all.clusterName "DefaultCluster" }}{{ $_ := set $all "clusterName" "Castor" }}{{ end -}}
   {{- if eq (join "," $all.broker.groups) "broker-a" }}{{ $_ := set $all.broker "groups" (list "castor-a") }}{{ end -}}
   {{- if has "broker-a" $all.broker.groups }}{{ fail "with beside, name the groups castor-a, castor-b and so on" }}{{ end -}}
@@ -96,4 +105,17 @@ castor/set: {{ .set | quote }}
 - {{ $name }}.{{ $root.Release.Namespace }}
 - {{ $name }}.{{ $root.Release.Namespace }}.svc
 - {{ $name }}.{{ include "castor.domain" $root }}
+{{- end }}
+
+{{/* The names and addresses by which clients reach the servers, as JSON. It takes the context. */}}
+{{- define "castor.hosts" -}}
+{{- $all := .Values -}}
+{{- $hosts := list -}}
+{{- range concat (list "proxy" "namesrv" "console") $all.broker.groups -}}
+  {{- $hosts = concat $hosts (include "castor.serviceNames" (list $ .) | fromYamlArray) -}}
+{{- end -}}
+{{- range concat (list ($all.outside).host) (($all.console).hosts | default list) (($all.certManager).hosts | default list) -}}
+  {{- if . }}{{ $hosts = append $hosts (trimAll "[]" .) }}{{ end -}}
+{{- end -}}
+{{- uniq $hosts | toJson -}}
 {{- end }}

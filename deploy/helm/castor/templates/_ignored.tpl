@@ -79,7 +79,7 @@ The image tag {{ $tag }} was read as a number, which drops zeros at its end. Quo
 {{- range concat (list "namesrv" "broker-a") .Values.broker.groups }}{{ $_ := set $ports . "any" }}{{ end -}}
 {{- $_ := set $known.outside "nodePorts" $ports -}}
 {{- include "castor.unknownValues" (list .Values $known "") -}}
-{{- if and (.Values.certManager).hosts (not .Values.certManager.issuerRef) }}
+{{- if and (.Values.certManager).hosts (not .Values.certManager.issuerRef) (not (include "castor.generated" . | fromJson).certificate) }}
 "certManager.hosts" has no effect without certManager.issuerRef.
 {{- end -}}
 {{- if and (.Values.backup).existingClaim (without (values (.Values.backup.storage | default dict)) "100Gi" "") }}

@@ -25,6 +25,10 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
+{{- define "castor.tokenVolume" -}}
+{name: castor-token, projected: {sources: [{serviceAccountToken: {path: token}}, {configMap: {name: kube-root-ca.crt}}]}}
+{{- end }}
+
 {{- define "castor.serverPod" -}}
 {{- $all := .root.Values -}}
 {{- $values := .values -}}
@@ -80,7 +84,7 @@ spec:
   containers:
     - name: {{ .role }}
       {{- include "castor.containerBase" . | nindent 6 }}
-      # The daemon gets a writable copy of its file, because it saves changes made with mqadmin.
+      # The daemon saves changes made with mqadmin in its file, so it gets a copy on its volume.
       command:
         - sh
         - -ec
@@ -101,6 +105,15 @@ spec:
           port=$((1 + {{ include "castor.nodePort" . }} + ${POD_NAME##*-}))
           echo "namedAddresses=outside={{ $all.outside.host }}:$port" >>$file
           {{- end }}
+          {{- end }}
+          {{- if ne .role "proxy" }}
+          kept=/home/rocketmq/store/.settings/castor.conf
+          if passwords=$(castor kube keep -from $file -to $kept); then
+            eval "$passwords"
+            file=$kept
+          else
+            echo "This server starts with the chart's settings alone, and loses changes of them at its next start."
+          fi
           {{- end }}
           {{- with include "castor.useSecrets" . | trim }}{{ nindent 10 . }}{{ end }}
           exec castor {{ .role }} -c $file
@@ -124,6 +137,10 @@ spec:
         # A StatefulSet restarts every container that ends.
         - name: CASTOR_WHEN_RETIRED
           value: wait
+        {{- end }}
+        {{- if $secrets.key }}
+        # An image before 0.9.0 ignores this variable, so it encrypts nothing that another pod cannot read yet.
+        - {name: CASTOR_AUTH_KEY_FILE, value: /home/rocketmq/key/auth.key}
         {{- end }}
         {{- if include "castor.tlsKeys" . | fromJson }}
         - name: TLS_CONFIG_FILE
@@ -189,14 +206,18 @@ spec:
     {{- end }}
     {{- range $name, $secret := $secrets }}
     - name: {{ $name }}
-      secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440, for the fsGroup.
+      secret:
+        secretName: {{ quote $secret }}
+        defaultMode: 288 # 0440, for the fsGroup.
+        {{- if eq $name "key" }}
+        optional: true # A lost key must keep no broker from starting.
+        {{- else if and (eq $name "certificate") (include "castor.generated" $.root | fromJson).certificate }}
+        # No pod gets the key of the authority.
+        items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+        {{- end }}
     {{- end }}
     {{- if $zoned }}
-    - name: castor-token
-      projected:
-        sources:
-          - serviceAccountToken: {path: token}
-          - configMap: {name: kube-root-ca.crt}
+    - {{ include "castor.tokenVolume" . }}
     {{- end }}
     {{- with $values.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

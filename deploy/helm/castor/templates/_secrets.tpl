@@ -1,7 +1,30 @@
 {{/*
-The operator's Secrets. Each is mounted as a whole folder, because Kubernetes does not update a subPath.
-These templates take the dict of a set.
+The Secrets. Each is mounted as a whole folder, because Kubernetes does not update a subPath.
+The first two templates take the context, and the others the dict of a set.
 */}}
+
+{{/* Gives a name to each Secret that the release needs and the values lack. secrets.yaml creates those. */}}
+{{- define "castor.nameSecrets" -}}
+{{- $all := .Values -}}
+{{- $generated := include "castor.generated" . | fromJson -}}
+{{- range list (list "tlsSecret" "certificate" "tls") (list "clusterSecret" "membership" "cluster")
+  (list "usersSecret" "users" "users") (list "keySecret" "key" "key") -}}
+  {{- $folder := index . 1 -}}
+  {{- $isNeeded := ternary $all.usersSecret (not $all.open) (eq $folder "key") -}}
+  {{- if and $isNeeded (not (get $all (first .))) -}}
+    {{- $name := printf "%s-%s" $.Release.Name (last .) -}}
+    {{- $_ := set $all (first .) $name -}}
+    {{- $isIssued := and (eq $folder "certificate") ($all.certManager).issuerRef -}}
+    {{- if not $isIssued }}{{ $_ := set $generated $folder $name }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- $_ := set $all "x-castor-generated" $generated -}}
+{{- end }}
+
+{{/* The Secrets that the chart creates, by their folders, as JSON. */}}
+{{- define "castor.generated" -}}
+{{ get .Values "x-castor-generated" | default dict | toJson }}
+{{- end }}
 
 {{/* The Secrets that a role mounts, by the name of their volume and folder, as JSON. */}}
 {{- define "castor.secrets" -}}
@@ -9,6 +32,7 @@ These templates take the dict of a set.
 {{- with .root.Values.tlsSecret }}{{ $_ := set $secrets "certificate" . }}{{ end -}}
 {{- with .root.Values.clusterSecret }}{{ $_ := set $secrets "membership" . }}{{ end -}}
 {{- if include "castor.users" . | fromJson }}{{ $_ := set $secrets "users" .root.Values.usersSecret }}{{ end -}}
+{{- if and $secrets.users (eq .role "broker") }}{{ $_ := set $secrets "key" .root.Values.keySecret }}{{ end -}}
 {{- toJson $secrets -}}
 {{- end }}
 

@@ -15,7 +15,7 @@ below /tool. It has the broker's variables and files, but none of its other volu
 {{- $volumes := dict -}}
 {{- range .broker.pod.volumes -}}
   {{- $isFile := or .secret .configMap (eq .name "castor-run") -}}
-  {{- $withheld := and $console (eq .name "users") -}}
+  {{- $withheld := or (eq .name "key") (and $console (eq .name "users")) -}}
   {{- if and $isFile (not $withheld) }}{{ $_ := set $volumes .name (omit . "name" | deepCopy) }}{{ end -}}
 {{- end -}}
 {{- with .earlyConfig -}}

@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.definitions" -}}
 {{- $definitions := .values.definitions -}}
 apiVersion: v1

@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.cronJob" -}}
 apiVersion: batch/v1
 kind: CronJob

@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.role.broker" -}}
 ports: {remoting: 10911, fast: 10909, replication: 10912}
 config:

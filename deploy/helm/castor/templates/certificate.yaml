@@ -1,14 +1,11 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.certificate" -}}
 {{- $all := .root.Values -}}
 {{- $names := list -}}
 {{- $addresses := list -}}
-{{- range concat (list "proxy" "namesrv" "console") $all.broker.groups -}}
-  {{- $names = concat $names (include "castor.serviceNames" (list $.root .) | fromYamlArray) -}}
-{{- end -}}
-{{- range concat (list ($all.outside).host) (($all.console).hosts | default list) (.values.hosts | default list) | compact -}}
+{{- range include "castor.hosts" .root | fromJsonArray -}}
   {{- if regexMatch "^[0-9.]+$|:" . -}}
-    {{- $addresses = append $addresses (trimAll "[]" .) -}}
+    {{- $addresses = append $addresses . -}}
   {{- else -}}
     {{- $names = append $names . -}}
   {{- end -}}

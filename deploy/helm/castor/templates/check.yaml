@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- /* The hooks that ask the running cluster. A rollback runs the hook of the revision to which it leads. */}}
 
 {{- /* The settings and the pod of each set, for `castor kube check`. No tool removes a key of stringData. */}}
@@ -7,6 +7,9 @@ apiVersion: v1
 kind: Secret
 data:
   castor.conf: {{ (first .sets).file | b64enc }}
+  {{- if and (.root.Values.backup).schedule (not .root.Values.backup.existingClaim) }}
+  backup.claim: {{ print .root.Release.Name "-backup" | b64enc }}
+  {{- end }}
   {{- range .sets }}{{ if .values.replicas }}
   {{- $lines := list }}
   {{- $known := dict }}
@@ -74,10 +77,19 @@ data:
   (print "-proxies=" (int .Values.proxy.replicas))
   (print "-cluster=" (first $files.sets).settings.brokerClusterName)) }}
 
-{{- $secrets := include "castor.secrets" (first $files.sets) | fromJson }}
+{{- $secrets := omit (include "castor.secrets" (first $files.sets) | fromJson) "key" }}
 {{- if $issuer }}{{ $_ := unset $secrets "certificate" }}{{ end }}
+{{- $generated := include "castor.generated" . | fromJson }}
 {{- $needed := list }}
-{{- range $folder, $name := $secrets }}{{ $needed = append $needed (print $folder "=" $name) }}{{ end }}
+{{- $enforced := list }}
+{{- range $folder, $name := $secrets }}
+  {{- $mode := ternary $.Values.tlsMode $.Values.clusterAuthMode (eq $folder "certificate") | default "" }}
+  {{- if not (hasKey $generated $folder) }}
+    {{- $needed = append $needed (print $folder "=" $name) }}
+  {{- else if ne $mode "permissive" }}
+    {{- $enforced = append $enforced $folder }}
+  {{- end }}
+{{- end }}
 {{- /* The values of a dependency are below its name. */}}
 {{- $path := splitList "/charts/" (dir .Template.BasePath) | rest }}
 {{- $overrides := dict "upgrade" "" }}
@@ -92,5 +104,6 @@ data:
   "script" ($.Files.Get "scripts/check.sh") "args" $args "earlyConfig" $files.name
   "volumes" (dict "last" (dict "secret" (dict "secretName" (get $records $change) "optional" true)))
   "env" (dict "SIZES" (join " " $sizes) "SECRETS" (join " " $needed) "OVERRIDE" $override
+    "ENFORCED" (join " " $enforced) "OPEN_KEY" (append $path "open" | join ".")
     "SKIP_KEY" (append $path "skipChecksFor" | join ".") "SKIP" ($.Values.skipChecksFor | default ""))) }}
 {{- end }}

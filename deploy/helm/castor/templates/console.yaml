@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.console" -}}
 apiVersion: apps/v1
 kind: Deployment

@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.role.controller" -}}
 ports: {remoting: 9878}
 config:

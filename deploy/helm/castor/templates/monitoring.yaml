@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.podMonitor" -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

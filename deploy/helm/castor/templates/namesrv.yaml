@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.role.namesrv" -}}
 ports: {remoting: 9876}
 config:

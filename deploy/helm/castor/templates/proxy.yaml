@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.role.proxy" -}}
 ports: {grpc: 8081, remoting: 8080}
 config:

@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- range $group, $live := include "castor.unlisted" . | fromJson }}
 {{- if ne (dig "metadata" "annotations" "helm.sh/resource-policy" "" $live) "keep" }}
 {{- fail (printf "an earlier chart has installed %s, so Helm would delete it unchecked. First upgrade with it in broker.groups" $group) }}

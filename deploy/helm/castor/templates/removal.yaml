@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- /*
 Deletes the broker groups that run but are no longer listed, except their claims. A hook first has each
 pod confirm that it is retired. Helm keeps these objects, but deletes any object in whose place it creates

@@ -1,4 +1,4 @@
-{{- include "castor.beside" . -}}
+{{- include "castor.defaults" . -}}
 {{- define "castor.clusterRole" -}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
