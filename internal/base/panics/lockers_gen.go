@@ -461,7 +461,7 @@ var lockers = map[string][]string{
 		"admitQuotas",
 	},
 	"broker/internal/metadata/access/state.go": {
-		"Apply", "Decode", "all", "get",
+		"Apply", "Decode", "all", "get", "isInClear", "keyring", "setKeys",
 	},
 	"broker/internal/metadata/access/write.go": {
 		"forget",
