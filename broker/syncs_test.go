@@ -109,3 +109,27 @@ func TestConcurrentCreationsShareTheirSyncs(t *testing.T) {
 		})
 	}
 }
+
+func TestConcurrentDeletionsShareTheirSyncs(t *testing.T) {
+	withCountedSyncs(t, 10*time.Millisecond, func(b *smallBroker, syncs *atomic.Int64) {
+		each := func(rc code.Request, header func(name string) rawHeader) {
+			var answers []chan *remoting.Reply
+			for i := range 50 {
+				answers = append(answers, b.client.post(rc, header(fmt.Sprint("n", i)), nil))
+			}
+			for _, a := range answers {
+				check.NoError(b.t, (<-a).Err())
+			}
+		}
+		each(code.UpdateAndCreateTopic, oneQueue)
+		each(code.UpdateConsumerOffset, func(name string) rawHeader {
+			return rawHeader{"consumerGroup": "TOOLS_CONSUMER", "topic": name, "queueId": "0", "commitOffset": "0"}
+		})
+		syncs.Store(0)
+		each(code.DeleteTopicInBroker, func(name string) rawHeader { return rawHeader{"topic": name} })
+		check.Equal(b.t, "a topic is left", b.meta.Topic("n49") != nil, false)
+		if n := syncs.Load(); n > 10 {
+			b.t.Errorf("%d syncs", n)
+		}
+	})
+}

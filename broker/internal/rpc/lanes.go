@@ -17,8 +17,8 @@ type Lanes struct {
 	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it. Its
 	// changes mostly wait for the log, and share a sync as those of Change do.
 	Control *remoting.Lane
-	// Change serves the small requests that create or update a topic or a group. They mostly wait
-	// for the log, and the more of them wait at once, the more share a sync.
+	// Change serves the small requests that create, update or delete a topic or a group. They mostly
+	// wait for the log, and the more of them wait at once, the more share a sync.
 	Change *remoting.Lane
 	// Gather serves the requests that wait for the other replicas.
 	Gather *remoting.Lane

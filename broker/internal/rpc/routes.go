@@ -81,7 +81,7 @@ func (h *Handlers) adminRoutes() []route {
 			defining(inField("topic", (*Subjects).topic)),
 		row(code.GetAllTopicConfig, admin, preferMaster, byRules, remoting.On(h.Topics.List)),
 		row(code.GetTopicStatsInfo, admin, preferMaster, byRules, remoting.On(h.Store.TopicStats)),
-		row(code.DeleteTopicInBroker, admin, masterOnly, byRules, remoting.On(h.Topics.Delete)).
+		row(code.DeleteTopicInBroker, change, masterOnly, byRules, remoting.On(h.Topics.Delete)).
 			defining(inField("topic", (*Subjects).deletedTopic)),
 		row(code.DeleteTopicInBrokerList, deletion, masterOnly, byRules, withOptionalBody(h.Deletions.Topics)).
 			defining(inBody((*Subjects).deletedTopics)),
@@ -94,7 +94,7 @@ func (h *Handlers) adminRoutes() []route {
 		row(code.UpdateAndCreateSubscriptionGroup, change, masterOnly, groupCreation, withBody(h.Groups.Update)).
 			defining(inBody((*Subjects).configuredGroup)),
 		row(code.GetAllSubscriptionGroupConfig, admin, preferMaster, byRules, remoting.On(h.Groups.List)),
-		row(code.DeleteSubscriptionGroup, admin, masterOnly, byRules, remoting.On(h.Groups.Delete)).
+		row(code.DeleteSubscriptionGroup, change, masterOnly, byRules, remoting.On(h.Groups.Delete)).
 			defining((*Subjects).deletedGroup),
 		row(code.DeleteSubscriptionGroupList, deletion, masterOnly, byRules, withOptionalBody(h.Deletions.Groups)).
 			defining(inBody((*Subjects).deletedGroups)),

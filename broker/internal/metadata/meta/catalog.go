@@ -105,7 +105,7 @@ type Catalog struct {
 	// deletions orders those deletions of which one changes what the other removes or keeps aside.
 	// Adoptions and restorations take all names, so that nothing is deleted between their decisions
 	// and their records. It is taken before claims.
-	deletions journal.Claims[Entry]
+	deletions journal.Claims[stake]
 
 	// closing has the topics that are being deleted, or is nil. The map is never modified.
 	closing   atomic.Pointer[map[string]bool]

@@ -136,7 +136,8 @@ func TestDeletionDelaysOnlyChangesOfItsNames(t *testing.T) {
 		}
 		h.prepare("app", "app_1", "reader", "shop_1", "shop_2")
 		h.finish()
-		h.Commit(state.OffsetPut("reader", "read", 0, 0))
+		h.Commit(state.OffsetPut("reader", "read", 0, 0), state.OffsetPut("idle", "a", 0, 0),
+			state.OffsetPut("idle", "c", 0, 0))
 		h.Hold()
 		waits := func(what string, want int, change func() error) {
 			before := h.Store.Waiting()

@@ -55,7 +55,7 @@ func (c *Catalog) DeleteTopic(name string, reach Reach) error {
 		return err
 	}
 	name = strings.Clone(name)
-	defer c.deletions.Take(c.neighborsOfTopic(name)...)()
+	defer c.deletions.Take(c.stakesOfTopic(name)...)()
 	return c.delete(term, []Deletion{c.deletionOf(name)}, func(b *definition.Batch) error {
 		if reach == ThisGroup || !c.sharesTopic(name) {
 			return nil
@@ -64,31 +64,32 @@ func (c *Catalog) DeleteTopic(name string, reach Reach) error {
 	})
 }
 
-// neighborsOfTopic returns the names whose deletion must not overlap with that of a topic: the topics
-// that go with it, and their readers, because either deletion would keep the same offsets aside.
-func (c *Catalog) neighborsOfTopic(name string) (list []Entry) {
+// stake is something that a deletion removes or keeps aside: a topic, a consumer group, or with both names
+// the rows of that group in that topic.
+type stake struct{ topic, group string }
+
+func (c *Catalog) stakesOfTopic(name string) (list []stake) {
 	for _, topic := range c.goingWith(name) {
-		list = append(list, Entry{Name: topic})
+		list = append(list, stake{topic: topic})
 		for _, row := range c.deps.Tables.RowsOfTopic(topic) {
-			if row.Group != "" {
-				list = append(list, Entry{Name: row.Group, IsGroup: true})
-			}
+			list = append(list, stake{topic, row.Group})
 		}
 	}
 	return list
 }
 
-// neighborsOfGroup is neighborsOfTopic for a consumer group. It returns the group, its retry topics, and
-// the groups that it can share those with.
-func (c *Catalog) neighborsOfGroup(name string) (list []Entry) {
+// stakesOfGroup includes the groups with which a consumer group can share its retry topics.
+func (c *Catalog) stakesOfGroup(name string) (list []stake) {
 	for stem := range stems(name) {
-		e := Entry{Name: stem, IsGroup: true}
-		if stem == name || c.Exists(e) || len(c.deps.Tables.OffsetsOfGroup(stem)) > 0 {
-			list = append(list, e)
+		if stem == name || c.Exists(Entry{stem, true}) || len(c.deps.Tables.OffsetsOfGroup(stem)) > 0 {
+			list = append(list, stake{group: stem})
 		}
 	}
 	for _, topic := range c.retryTopicsOf(name) {
-		list = append(list, Entry{Name: topic})
+		list = append(list, stake{topic: topic})
+	}
+	for _, row := range c.deps.Tables.RowsOfGroup(name) {
+		list = append(list, stake{row.Topic, name})
 	}
 	return list
 }

@@ -199,7 +199,7 @@ func (c *Catalog) DeleteGroup(name string, withOffsets bool, reach Reach) error 
 		return nil
 	}
 	name = strings.Clone(name)
-	defer c.deletions.Take(c.neighborsOfGroup(name)...)()
+	defer c.deletions.Take(c.stakesOfGroup(name)...)()
 	term := c.deps.Journal.Active()
 	d := c.deletionOfGroup(name, withOffsets)
 	return c.deleteGroups(term, []Deletion{d}, func(b *definition.Batch) error {
