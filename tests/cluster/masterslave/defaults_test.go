@@ -80,6 +80,13 @@ func TestSyncMasterWaitsForItsSlaveByDefault(t *testing.T) {
 		master.awaitStatus("acknowledged", "the master alone has the message")
 		slave.start(nil)
 		master.awaitStatus("acknowledged", oneSlaveInSync)
+
+		// This is the remedy of CastorSingleCopy.
+		check.NoError(t, master.call(code.UpdateBrokerConfig, nil, []byte("minInSyncReplicas=2")).Err())
+		slave.kill()
+		master.awaitStatus("acknowledged", "nothing is acknowledged")
+		master.send(code.SystemError, "one copy")
+		master.holds(topic, "two copies", "alone")
 	})
 }
 

@@ -110,7 +110,7 @@ func quorumOf(c *conf.Broker) replica.Quorum {
 
 // refusesEarly reports whether a send that cannot get its copies is refused rather than stored.
 func refusesEarly(c *conf.Broker) bool {
-	return c.EnableAutoInSyncReplicas || c.EnableSlaveActingMaster
+	return c.InSyncReplicas == 0 || c.EnableAutoInSyncReplicas || c.EnableSlaveActingMaster
 }
 
 // OpenPort binds the replication port, unless it is bound already.
