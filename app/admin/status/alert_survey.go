@@ -218,6 +218,7 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 			!slices.Contains(q.learners[name], b.replica.BrokerID) && b.Config["asyncLearner"] != "true" {
 			outOfSync = append(outOfSync, strconv.FormatInt(b.replica.BrokerID, 10))
 			absent = append(absent, b)
+			f.explainBySlowness(name, b, master)
 		}
 	}
 	slices.Sort(outOfSync)

@@ -437,6 +437,22 @@ func TestReplicaThatGainsIsNamedWithoutAnAlert(t *testing.T) {
 	check.Equal(t, "after its end", brief(w.status(t)), "ProcessDown b3; ReplicaOutOfSync g|3")
 }
 
+func TestReplicaThatIsKeptOutForSlownessGetsThatAdvice(t *testing.T) {
+	for _, isAlerted := range []bool{false, true} {
+		w := newWatched()
+		w.leavesSet(true)
+		w.info["b3"]["notReady"] = "catching up with the master"
+		w.info["b1"]["replicaSlow.3"] = "true"
+		if isAlerted {
+			w.says("b1", adminext.ReplicaSlow, "", "3", 1)
+		}
+		s := w.status(t)
+		check.Equal(t, "alerts", strings.Count(brief(s), "ReplicaSlow g|3"), 1)
+		check.Equal(t, "findings", len(s.Findings), 1)
+		check.Equal(t, "the cause", s.Findings[0].Name, adminext.ReplicaSlow)
+	}
+}
+
 func TestEachReplicaIDIsListed(t *testing.T) {
 	replicas := func(w *watched) (lines []string) {
 		for _, r := range w.status(t).Groups[0].Replicas {

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
@@ -40,6 +41,20 @@ func (f *findings) explainByReplicas(effect caseID, replicas []*brokerReport) {
 	}
 	f.explain(effect, caseID{adminext.ProcessDown, replicas[0].Addr})
 	f.explain(effect, caseID{adminext.ProcessNotReady, replicas[0].Addr})
+}
+
+// explainBySlowness names the cause of a replica that its master keeps out of the SyncStateSet, without
+// waiting for the master's own alert. master may be nil.
+func (f *findings) explainBySlowness(name string, b, master *brokerReport) {
+	if master == nil || b.err != nil || master.Table[alertrule.SlowKey(b.replica.BrokerID)] == "" {
+		return
+	}
+	id := strconv.FormatInt(b.replica.BrokerID, 10)
+	isAlerted := func(c adminext.Condition) bool { return c.Name == adminext.ReplicaSlow && c.Detail == id }
+	if !slices.ContainsFunc(master.alerts.Conditions, isAlerted) {
+		f.add(adminext.ReplicaSlow, name, id, 1)
+	}
+	f.explain(caseID{adminext.ProcessNotReady, b.Addr}, caseID{adminext.ReplicaSlow, name})
 }
 
 // explainByDownReplicas notes that what a group lacks is an effect of its replicas that are down, if it has any.

@@ -29,6 +29,9 @@ const (
 // MaxCatchUp is how long a replica that gains on its master's log raises no alert.
 const MaxCatchUp = 15 * time.Minute
 
+// SlowKey is in the status of a master for each replica that it keeps out of the SyncStateSet for its slowness.
+func SlowKey(replica int64) string { return "replicaSlow." + strconv.FormatInt(replica, 10) }
+
 // GainingKey is in the status of a master for each replica that is spared in this way.
 func GainingKey(replica int64) string { return "replicaGaining." + strconv.FormatInt(replica, 10) }
 

@@ -213,6 +213,7 @@ func replicaNotes(status *replica.Status, t statusTable) {
 	key := func(id int64) string { return "replicaNote." + strconv.FormatInt(id, 10) }
 	for _, id := range status.Slow {
 		t[key(id)] = "much slower than the other replicas"
+		t[alertrule.SlowKey(id)] = "true"
 	}
 	for id, took := range status.SlowDisks {
 		t[key(id)] = "slow disk: a sync takes " + took.Round(time.Millisecond).String()
