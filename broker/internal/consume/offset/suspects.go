@@ -5,14 +5,12 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // Only a consumer that ran before a deletion can hold offsets of the deleted topic. So the deletion names the groups
 // that may have had one, and its mark spares all others. Those may begin at an offset of their own choice.
-
-// maxSuspectBytes bounds the names in a note. Without the note, the mark applies to every group.
-const maxSuspectBytes = 2 << 10
 
 var suspectNotes = note.Table[[]string]{Subject: note.Suspects}
 
@@ -70,7 +68,10 @@ func (s *Service) nameSuspects(topic string, running []string, isMarked bool) []
 	}
 	slices.Sort(groups)
 	groups = slices.DeleteFunc(slices.Compact(groups), s.Meta.IsImpliedGroup)
-	if put := suspectNotes.Put(k, groups); len(put.Filter.Expression) <= maxSuspectBytes {
+	// A longer note would outlast the topic, and count against the limits of all users. Without the note, the
+	// mark applies to every group.
+	put := suspectNotes.Put(k, groups)
+	if f := put.Filter; limits.ExcessOfRow(len(f.Topic)+len(f.ConsumerGroup)+len(f.Expression)) == 0 {
 		return []state.Change{put}
 	}
 	return nil
