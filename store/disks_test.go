@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -213,6 +214,7 @@ func TestDisksOfAJavaStore(t *testing.T) {
 	r.open().grow("abc").close()
 	noErrors(t, r.Remove("/r/store/"+layout.CheckpointFile), os.Remove(r.cfg.StateFile), r.Rename("/c/log", "/away"),
 		r.WriteFileAtomic("/r/store/"+layout.AbortBackup, nil), r.Remove(r.segment("a", 0))) // Java has expired it.
+	r.cfg.Retention.Keep = -time.Minute // The second segment is as old as such a deletion implies.
 	r.refused("/c/log is missing")
 	noErrors(t, r.MkdirAll("/c/log"))
 	if _, err := Open(r.cfg, r, clock.Real{}, zap.NewNop()); !strings.Contains(fmt.Sprint(err), "/c/log") {
