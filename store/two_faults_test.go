@@ -168,6 +168,25 @@ func TestReplicaWithoutCheckpointAndStateIsTorn(t *testing.T) {
 	check.Equal(t, "distrusted and torn", fmt.Sprint(r.Integrity.Distrusted() != nil, r.Torn()), "true true")
 }
 
+func TestReplicaWithoutCheckpointAndStateHasItsLogRepaired(t *testing.T) {
+	g, segment := newExpiringGroup(t)
+	r := g.replica
+	for g.master.Log.End() < 3*segment {
+		g.put("T", 0)
+	}
+	g.logExpiry(0)
+	path := r.Log.Segments()[1].Path
+	noErrors(t, r.Close(), r.fs.Remove(r.Dir(layout.CheckpointFile)), os.Remove(r.cfg.stateFile()))
+	content := check.Must(r.fs.ReadFile(path))
+	clear(content[:50])
+	noErrors(t, r.fs.WriteFileAtomic(path, content))
+	r.open(t, &g.confirm)
+	check.Equal(t, "damaged and torn", fmt.Sprint(r.Damaged(), r.Torn()), "true true")
+	g.connectPeer()
+	noErrors(t, r.Integrity.Repair(t.Context(), r.Integrity.FromPeer))
+	check.Equal(t, "damaged after the repair", r.Damaged(), false)
+}
+
 func TestRemovedSegmentCountsOnlyWhileItIsMissing(t *testing.T) {
 	g, _ := newExpiringGroup(t)
 	r := g.replica

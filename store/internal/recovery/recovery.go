@@ -105,8 +105,9 @@ func (r *Recovery) FromJava() bool { return r.java }
 // RecoverLog marks the store as open, finds the end of the log, and cuts off a torn record. java
 // says that the metadata of a Java broker is being imported.
 func (r *Recovery) RecoverLog(java bool) error {
-	if r.Fresh && r.Replicated && !java && r.State.Applied() > 0 {
-		// The checkpoint is lost. Only the state tells what was confirmed, and nothing what was synced.
+	hasRun := r.State.Applied() > 0 || !r.mayBeJavaStore()
+	if r.Fresh && r.Replicated && !java && hasRun {
+		// The checkpoint is lost. At most the state tells what was confirmed, and nothing what was synced.
 		r.Checkpoint.Last.Grouped = true
 		r.Checkpoint.Last.Torn = true
 	}
