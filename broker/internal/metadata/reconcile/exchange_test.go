@@ -45,7 +45,7 @@ func startGroup(t *testing.T, name string, proven bool) *group {
 	users := access.NewState()
 	g := &group{Broker: brokertest.New(t, map[string]string{"brokerName": name}, projection.InMemory("users", users))}
 	g.users = check.Must(access.New(access.Deps{Config: g.Config, Clock: g.Clock, FS: g.FS, Log: g.Log, State: users}))
-	g.users.Connect(g.Journal, g.Definitions)
+	g.users.Connect(g.Journal, g.Definitions, g.Store.Level)
 	g.Start()
 	no := func() bool { return false }
 	g.Service = check.Must(New(Deps{
