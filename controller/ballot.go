@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 
 // This file is the leader's decision in the election of a group at format level 3. It is pure, and
@@ -420,6 +421,10 @@ func (t *tally) obstacle() (reason string, best int64) {
 		return fmt.Sprintf("the election waits up to %v for %s", election.Grace, t.g.describeAddrs(v.Missing)), noMaster
 	case v.InGrace:
 		return fmt.Sprintf("the election waits up to %v for further replicas", election.Grace), noMaster
+	case len(v.Missing) > 0 && slices.Equal(v.Missing, t.departed()):
+		forget := cmdline.Build("mqadmin deleteKvConfig -s %s -k %s", routeext.DepartedNamespace, t.g.Name)
+		reason = fmt.Sprintf("the election waits for %s, which may hold acknowledged messages of an earlier group "+
+			"of this name; if that is gone for good, run %v", t.g.describeAddrs(v.Missing), forget)
 	case len(v.Missing) > 0:
 		reason = "the election waits for " + t.g.describeAddrs(v.Missing) +
 			", which may hold acknowledged messages that the others lack"

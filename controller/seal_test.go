@@ -656,3 +656,20 @@ func TestForgottenGroupWaitsForDepartedAndUnsealedReplicas(t *testing.T) {
 		t.Error("the election counts a log that can still grow")
 	}
 }
+
+func TestWaitForAnEarlierGroupNamesItsRemedy(t *testing.T) {
+	s := newSealing(t, 0)
+	s.seal()
+	s.report(2, 0, func(r *election.Report) {
+		r.Departed = []string{"host1"}
+		r.Known = election.Membership{}
+		r.Log = election.Position{}
+	})
+	founding := s.tally()
+	founding.g = s.group().withoutHistory()
+	founding.candidates = 1
+	founding.tooEarlyToFound = false
+	if reason, _ := founding.obstacle(); !strings.Contains(reason, "mqadmin deleteKvConfig") {
+		t.Errorf("no remedy in %q", reason)
+	}
+}

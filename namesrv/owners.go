@@ -57,6 +57,11 @@ func (t *RouteTable) claimName(r *Registration, now time.Time, fx *Effects) erro
 	for _, h := range n.Claim(c, t.presence(name, c, now), now) {
 		t.news.conflicts = append(t.news.conflicts, identity.Met(name, h.ID, h.Addrs...))
 	}
+	if r.replica.id != 0 {
+		n.NoteReplica(c, r.ID == masterID, t.addrsOf(name, c.ID))
+	} else if c.ID == n.Owner.ID { // The owner has fixed roles, perhaps only since now.
+		n.Replicas = nil
+	}
 	t.setOwner(name, n, fx)
 	if n.Admits(c) {
 		return nil
@@ -110,6 +115,16 @@ func (t *RouteTable) presence(name string, against identity.Claim, now time.Time
 	return p
 }
 
+// addrsOf returns the addresses of the registered brokers of a history.
+func (t *RouteTable) addrsOf(name string, history uint64) (addrs []string) {
+	for _, m := range t.membersOf(name) {
+		if c := m.claim(); c.ID == history {
+			addrs = append(addrs, c.Addr)
+		}
+	}
+	return addrs
+}
+
 // membersOf returns the members of a name and of its standby name.
 func (t *RouteTable) membersOf(name string) (all []*member) {
 	for _, g := range []*group{t.groups[name], t.groups[name+standbySuffix]} {
@@ -140,7 +155,7 @@ func (t *RouteTable) setOwner(name string, n identity.Name, fx *Effects) {
 // waits for them.
 func (t *RouteTable) forgetOwnerAddrs(name string) (fx Effects) {
 	if n, known := t.owners[name]; known && t.groups[name] == nil {
-		n.Owner.Addrs = nil
+		n.Replicas = nil
 		t.setOwner(strings.Clone(name), n, &fx)
 	}
 	return fx
@@ -154,7 +169,7 @@ func (l *listener) withOwnerIfAsked(h header.Appender, r *remoting.Request) head
 		return h
 	}
 	l.mu.Lock()
-	addrs := l.table.owners[name].Owner.Addrs
+	addrs := l.table.owners[name].Replicas
 	l.mu.Unlock()
 	text, _ := json.Marshal(addrs) // Strings always encode.
 	return rocketmq.WithFields(h, routeext.OwnerField, string(text))

@@ -149,3 +149,15 @@ func TestMayBeLastCopy(t *testing.T) {
 			c.want || c.master.Slaves != nil)
 	}
 }
+
+func TestOnlyTheReplicasBesideTheLastMasterAreAwaited(t *testing.T) {
+	n := Name{Owner: History{ID: 7}}
+	note := func(id uint64, addr string, isMaster bool, present ...string) string {
+		n.NoteReplica(Claim{ID: id, Addr: addr}, isMaster, present)
+		return fmt.Sprint(n.Replicas)
+	}
+	check.Equal(t, "a master", note(7, "b", true, "c", "b"), "[b c]")
+	check.Equal(t, "a follower", note(7, "a", false), "[a b c]")
+	check.Equal(t, "another history", note(8, "x", true), "[a b c]")
+	check.Equal(t, "after a replacement", note(7, "b", true, "a", "d"), "[a b d]")
+}

@@ -17,6 +17,9 @@ type Name struct {
 	// Strangers do not get the name by the owner's absence, however long that is. Assign gives it
 	// to one.
 	Strangers []Stranger `json:"strangers,omitempty"`
+	// Replicas has the sorted addresses for which an empty broker waits before it founds another
+	// group. It is empty unless controllers elect the owner's master.
+	Replicas []string `json:"replicas,omitempty"`
 }
 
 // Stranger is a history that was seen beside the living owner of a name, or that an operator has ruled out.
@@ -132,6 +135,20 @@ func (n *Name) pass(to History) {
 	n.Former = slices.DeleteFunc(remember(n.Former, n.Owner), func(h History) bool { return h.ID == to.ID })
 	n.Strangers = slices.DeleteFunc(slices.Clone(n.Strangers), func(s Stranger) bool { return s.ID == to.ID })
 	n.Owner = to
+	n.Replicas = nil
+}
+
+// NoteReplica follows an admitted claim of a broker that controllers lead. present has the addresses
+// of the name's other registered brokers. A master has the whole log, so nobody need wait for a
+// replica that is absent beside it, and may have been replaced long ago.
+func (n *Name) NoteReplica(c Claim, isMaster bool, present []string) {
+	if c.ID == Unknown || c.ID != n.Owner.ID {
+		return
+	}
+	if !isMaster {
+		present = n.Replicas
+	}
+	n.Replicas = slices.Compact(slices.Sorted(slices.Values(slices.Concat(present, []string{c.Addr}))))
 }
 
 // histories returns all that the name remembers, after it has made them its own to modify.

@@ -107,6 +107,19 @@ func TestAnEmptyBrokerFoundsNoSecondGroupWhileTheOwnerIsAway(t *testing.T) {
 	t.Run("it is given up", func(t *testing.T) { loseControllers(t, false) })
 }
 
+func TestAGroupIsFoundedAfterASingleBrokerOfItsName(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		d := &daily{shell: start(t, testcluster.Options{Controllers: 1, FixedPorts: true})}
+		single := d.AddBroker(map[string]string{"enableControllerMode": "false", "brokerId": "0"})
+		d.AwaitRoute(single.Conf["brokerName"])
+		time.Sleep(time.Second)
+		d.Crash(single)
+		d.restartNameServer(d.NameServer.Conf["kvConfigPath"])
+		first := d.AddBroker(nil)
+		check.Equal(t, "the master", d.AwaitMaster(""), first.Addr)
+	})
+}
+
 func loseControllers(t *testing.T, ownerReturns bool) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		d := &daily{shell: start(t, testcluster.Options{Controllers: 1, Brokers: 1, FixedPorts: true})}
