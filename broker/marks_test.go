@@ -129,6 +129,19 @@ func TestMarksAllowWhatIsNoMistake(t *testing.T) {
 	})
 }
 
+func TestSingleBrokerStartsWhereAReplicaHasRunMeanwhile(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		master, slave := startFixedPair(t, "first")
+		keepMarks(t, master, slave)
+		b := newSharing(t, nil).add("a")
+		b.putTopic("T", "")
+		b.client.send("T", 0, "x")
+		b.markFile = master.markFile
+		b.restart()
+		b.awaitServing("x")
+	})
+}
+
 func TestSingleBrokerMayBeRenamed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := newSharing(t, nil).add("a")

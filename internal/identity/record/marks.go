@@ -97,15 +97,8 @@ func (ms *Marks) Doubt() error {
 // Settle ends the doubt, because the broker group itself has judged the store.
 func (ms *Marks) Settle() { ms.doubt.Store(nil) }
 
-// Exist reports whether the broker or its store has been a replica.
-func (ms *Marks) Exist() bool {
-	for _, mark := range ms.all() {
-		if mark.Name != "" {
-			return true
-		}
-	}
-	return false
-}
+// AreInStore reports whether the store has been a replica's.
+func (ms *Marks) AreInStore() bool { return ms.all()[ms.inside].Name != "" }
 
 // Hold records that the broker rightly holds a history. It does not wait for the disk.
 func (ms *Marks) Hold(group uint64) {

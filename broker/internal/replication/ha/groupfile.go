@@ -84,7 +84,7 @@ func (l *roles) saveOwnGroup(slaves ...int64) {
 	if id == identity.Unknown {
 		id = identity.Draw()
 	}
-	if len(slaves) > 0 || l.cfg.Marks.Exist() {
+	if len(slaves) > 0 || l.cfg.Marks.AreInStore() {
 		l.cfg.Marks.Hold(id)
 		_ = l.cfg.Marks.Flush() // The marks must know a new id before the store has it. Their Run reports a failure.
 	}

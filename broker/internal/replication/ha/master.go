@@ -53,14 +53,17 @@ func newMaster(cfg Config) (_ Mode, err error) {
 	}
 	m := &Master{Standalone: Standalone{newRoles(cfg)}, bound: make(chan net.Listener, 1)}
 	m.loadGroup()
-	if err := cfg.Marks.Doubt(); err != nil { // No other server can judge the store of a master.
-		return nil, err
-	}
-	m.saveOwnGroup()
 	m.followers, err = m.savedFollowers()
 	if err != nil {
 		return nil, err
 	}
+	// No other server can judge the store of a master. That of a single broker is no other group's,
+	// even if a replica has run at this address meanwhile.
+	wasReplicated := m.followers != nil || cfg.Marks.AreInStore()
+	if err := cfg.Marks.Doubt(); err != nil && wasReplicated {
+		return nil, err
+	}
+	m.saveOwnGroup()
 	rule := func() replica.Quorum { return quorumOf(cfg.Conf()) }
 	m.node, err = replica.NewFixedMaster(m.fixedNodeConfig(), rule, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
 	expectsSlaves := keys.BrokerRole == "SYNC_MASTER" || keys.TotalReplicas > 1 || keys.EnableJavaReplication
