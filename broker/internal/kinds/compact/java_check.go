@@ -30,8 +30,9 @@ func checkJavaTopic(fsys vfs.FS, root, name string, logStart int64) error {
 	dir := filepath.Join(root, javaDir, javaLogDir, name)
 	folders, failures := fsys.ReadDir(dir)
 	if errors.Is(failures, fs.ErrNotExist) {
-		return checkAllInLog(fsys, root, name, logStart, dir)
+		failures = nil
 	}
+	failures = errors.Join(failures, checkSurvivors(fsys, root, name, logStart, dir))
 	for _, folder := range folders {
 		id, err := strconv.ParseUint(folder.Name(), 10, 31)
 		if err != nil || !folder.IsDir() {
@@ -49,9 +50,9 @@ func checkJavaTopic(fsys vfs.FS, root, name string, logStart int64) error {
 	return failures
 }
 
-// checkAllInLog fails if messages of a topic have left the log, although the folder for their
-// survivors is missing. Java creates that folder with the topic's first message (CompactionStore).
-func checkAllInLog(fsys vfs.FS, root, name string, logStart int64, missing string) error {
+// checkSurvivors fails if messages of a queue have left the log, although it has no file for their
+// survivors. Java creates one with the queue's first message (CompactionStore).
+func checkSurvivors(fsys vfs.FS, root, name string, logStart int64, topicDir string) error {
 	dir := filepath.Join(root, "consumequeue", name)
 	queues, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,12 +60,18 @@ func checkAllInLog(fsys vfs.FS, root, name string, logStart int64, missing strin
 	}
 	for _, q := range queues {
 		path := filepath.Join(dir, q.Name())
-		if files, _ := fsys.ReadDir(path); len(files) > 0 && firstInLog(fsys, path, logStart) > 0 {
-			return fmt.Errorf("the folder %s is missing, which alone has the older messages of the compacted topic %s; "+
-				"restore it, or set %s=true to go on without them", missing, name, unsupported.OverrideKey)
+		survivors := filepath.Join(topicDir, q.Name())
+		if hasFiles(fsys, path) && !hasFiles(fsys, survivors) && firstInLog(fsys, path, logStart) > 0 {
+			return fmt.Errorf("the folder %s is missing or empty, which alone has older messages of the compacted "+
+				"topic %s; restore it, or set %s=true to go on without them", survivors, name, unsupported.OverrideKey)
 		}
 	}
 	return err
+}
+
+func hasFiles(fsys vfs.FS, dir string) bool {
+	files, _ := fsys.ReadDir(dir)
+	return len(files) > 0
 }
 
 // firstInLog returns the first offset of the consume queue in dir whose message the log still has. It

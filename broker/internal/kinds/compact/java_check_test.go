@@ -25,11 +25,14 @@ func TestTakeOverMissesTheFolderOfCompaction(t *testing.T) {
 	check.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d", 0)), units, 0o644))
 	check.NoError(t, checkJavaTopic(vfs.OS{}, root, "T", 1000)) // The log has all of them.
 
-	survivors := filepath.Join(root, javaDir, javaLogDir, "T")
-	for _, logStart := range []int64{2000, 3000} {
-		refusal := fmt.Sprint(checkJavaTopic(vfs.OS{}, root, "T", logStart))
-		check.Equal(t, refusal, strings.Contains(refusal, survivors+" is missing"), true)
+	survivors := filepath.Join(root, javaDir, javaLogDir, "T", "0")
+	for _, present := range []string{root, filepath.Dir(survivors), survivors} {
+		check.NoError(t, os.MkdirAll(present, 0o755))
+		for _, logStart := range []int64{2000, 3000} {
+			refusal := fmt.Sprint(checkJavaTopic(vfs.OS{}, root, "T", logStart))
+			check.Equal(t, refusal, strings.Contains(refusal, survivors+" is missing"), true)
+		}
 	}
-	check.NoError(t, os.MkdirAll(survivors, 0o755))
+	check.NoError(t, os.WriteFile(filepath.Join(survivors, fmt.Sprintf("%020d", 0)), make([]byte, 64), 0o644))
 	check.NoError(t, checkJavaTopic(vfs.OS{}, root, "T", 3000))
 }
