@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -81,6 +82,9 @@ func TestBacklogOfAnLMQStopsOnlyTheSendsThatNameIt(t *testing.T) {
 			"castor admin resetOffsetByTime -g %LMQ%device -c P -t %LMQ%a -s now"), true)
 		check.NoError(t, b.fillUntilRefused(multiDispatch, "%LMQ%other"))
 		check.Equal(t, "the first of the backlog", string(b.readable("%LMQ%a")[0].Body()), "1")
+		end := &adminext.Unsubscription{Group: "%LMQ%device", Topic: "%LMQ%a"}
+		refusal := b.client.call(code.EndSubscription, nil, end)
+		check.Equal(t, string(refusal.Remark), strings.Contains(string(refusal.Remark), "resetOffsetByTime"), true)
 
 		reset := &header.ResetOffsetRequest{Topic: "%LMQ%a", Group: "%LMQ%device", Timestamp: -1, IsForce: true}
 		b.client.ok(code.InvokeBrokerToResetOffset, reset, nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
@@ -78,6 +79,9 @@ func (s *Service) checkUnsubscribe(u *adminext.Unsubscription, topic *body.Topic
 	switch {
 	case message.IsRetryTopic(u.Topic):
 		return code.New(code.InvalidParameter, "retries have no subscription; castor consumer reset skips them")
+	case rocketmq.IsLMQ(u.Topic) && !s.Meta.IsStored(u.Topic):
+		skip := cmdline.Build("castor admin resetOffsetByTime -g %s -c PARENT -t %s -s now", u.Group, u.Topic)
+		return code.New(code.InvalidParameter, "an LMQ has no subscription; `%v` skips its messages", skip)
 	case topic != nil && schema.NamesReader(topic.Attributes, u.Group):
 		remedy := cmdline.Build("castor topic update %s -keep-unread=false", u.Topic)
 		if others := schema.KeptForOthers(topic.Attributes, u.Group); others != "" {
