@@ -84,7 +84,7 @@ func (m *userMembership) demand() pass.Demand {
 	switch {
 	case admitsOthers || !m.access.Authenticates():
 		return pass.Open
-	case m.own.Load().AccessKey == "":
+	case m.own.Load().AccessKey == "" && m.access.Undecryptable() == 0: // A lost key must let nobody in.
 		return pass.Nothing
 	case m.level() >= format.Level8:
 		return pass.Close

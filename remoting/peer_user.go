@@ -18,24 +18,32 @@ var errNoUser = errors.New("the connection has not proved a super user of this b
 // UseUsers lets the users of a broker or proxy stand in for a cluster secret on its links to brokers.
 func (t *TLS) UseUsers(users membership.Users) { t.cluster.users.Store(&users) }
 
-// users returns nil unless users stand in for a cluster secret. It accepts a nil receiver.
-func (t *TLS) users() membership.Users {
+// standIns returns nil unless users stand in for a cluster secret. It accepts a nil receiver.
+func (t *TLS) standIns() membership.Users {
 	if t == nil || t.MembershipEnforced() || t.network() != nil {
 		return nil
 	}
-	users := t.cluster.users.Load()
+	if users := t.cluster.users.Load(); users != nil {
+		return *users
+	}
+	return nil
+}
+
+// users is standIns for a server that has a user to prove.
+func (t *TLS) users() membership.Users {
+	users := t.standIns()
 	if users == nil {
 		return nil
 	}
-	if name, _ := (*users).Own(); name == "" {
+	if name, _ := users.Own(); name == "" {
 		return nil
 	}
-	return *users
+	return users
 }
 
 // RequiresUser reports whether a server at an address is believed only if it has proved a user.
 func (t *TLS) RequiresUser(from netip.Addr) bool {
-	users := t.users()
+	users := t.standIns()
 	return users != nil && users.Requires(from)
 }
 

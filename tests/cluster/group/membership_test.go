@@ -3,6 +3,8 @@ package group
 import (
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -186,6 +188,43 @@ func TestOnlyASuperUserCopiesTheLog(t *testing.T) {
 			reply := c.Reply(member.Addr, code.PullMessage, testcluster.Pull("TOOLS_CONSUMER", "T", 0, 0), nil)
 			return strings.Contains(string(reply.Body), "salary") && c.Status(member.Addr)["commitLogMaxOffset"] != "0"
 		})
+	}
+}
+
+func TestLostKeyLetsNoStrangerCopyTheLog(t *testing.T) {
+	for _, keepsInitialUser := range []bool{true, false} {
+		c := testcluster.Start(t, testcluster.Options{})
+		c.Client = c.As("root", "pw")
+		key := filepath.Join(t.TempDir(), "key")
+		check.NoError(t, os.WriteFile(key, []byte(strings.Repeat("k", 32)), 0o600))
+		users := testcluster.Merge(userKeys(""), testcluster.Keys{innerKey: ""})
+		master := c.AddBroker(testcluster.Merge(users, testcluster.Keys{
+			"brokerName": "a", "totalReplicas": "2", "haListenPort": c.FreePort(), "authKeyPath": key,
+		}))
+		c.Served(master.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic("T", 1), nil)
+		c.OK(master.Addr, code.AuthUpdateUser, &header.UpdateUserRequest{Username: "root"}, []byte(`{"password":"pw"}`))
+		c.Shutdown(master)
+		check.NoError(t, os.Rename(key, key+".copy"))
+		if !keepsInitialUser {
+			master.Conf["initAuthenticationUser"] = ""
+		}
+		c.Restart(master)
+
+		slave := testcluster.Keys{
+			"brokerName": "a", "brokerRole": "SLAVE", "brokerId": "7",
+			"haMasterAddress": "127.0.0.1:" + master.Conf["haListenPort"],
+		}
+		stranger := c.AddBroker(slave)
+		check.Eventually(t, "the stranger is refused", func() bool { return (&fixture{c}).refusedPeers() > 0 })
+		check.Equal(t, "the stranger's log", c.Status(stranger.Addr)["commitLogMaxOffset"], "0")
+		c.Crash(stranger)
+		if keepsInitialUser {
+			users["authKeyPath"] = key + ".copy"
+			member := c.AddBroker(testcluster.Merge(slave, users))
+			check.Eventually(t, "a member follows", func() bool {
+				return c.Status(member.Addr)["commitLogMaxOffset"] != "0"
+			})
+		}
 	}
 }
 

@@ -13,6 +13,9 @@ func (s *Service) Server() auth.Credentials {
 	if u := s.lookup(s.initial.AccessKey); isUsableSuper(u) {
 		return u.Credentials()
 	}
+	if s.lacksKeyOfInitial() {
+		return s.initial
+	}
 	if u := s.Files.Server(); u != nil {
 		return u.Credentials()
 	}
@@ -28,11 +31,21 @@ func (s *Service) Server() auth.Credentials {
 
 func isUsableSuper(u *auth.User) bool { return u != nil && u.Super && !u.Disabled && u.Secret != nil }
 
+// lacksKeyOfInitial reports whether the stored password of the initial user cannot be decrypted. That of
+// the file then stands in for it between servers, so that a lost key does not stop replication.
+func (s *Service) lacksKeyOfInitial() bool {
+	u := s.lookup(s.initial.AccessKey)
+	return u != nil && u.Super && !u.Disabled && u.Secret == nil
+}
+
 // ServerPasswords returns the passwords with which a user shows that a broker belongs to the cluster. A super
 // user can read the password of the inner one, so it gains nothing by this.
 func (s *Service) ServerPasswords(name string) (passwords []string) {
 	if s.IsInner(name) {
 		passwords = append(passwords, s.inner.SecretKey)
+	}
+	if name == s.initial.AccessKey && s.lacksKeyOfInitial() {
+		passwords = append(passwords, s.initial.SecretKey)
 	}
 	u, _ := s.User(name) // This lookup does not fail.
 	signsForFiles := u != nil && u == s.Files.Server()
