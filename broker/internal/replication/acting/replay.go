@@ -83,7 +83,7 @@ func mergeable(k state.Kind) bool {
 	switch k {
 	case state.KindTopicPut, state.KindGroupPut, state.KindOffsetPut, state.KindResetPut, state.KindResetTake,
 		state.KindLockPut, state.KindLockDelete, state.KindDelayOffsetPut, state.KindFilterPut, state.KindFilterDead,
-		state.KindPopOp, state.KindPopOffset, state.KindLiteOp:
+		state.KindPopOp, state.KindPopOffset, state.KindLiteOp, state.KindOwnerPut:
 		return true
 	}
 	return false
