@@ -357,9 +357,7 @@ func TestConsumerThatOutlivesItsTopicSkipsNothing(t *testing.T) {
 			m.equal("a pull at the start", p.bodiesFrom(group, 0), "x y z")
 			m.equal("the same offset in the new topic", p.bodiesFrom(group, 2), "z")
 		}
-		m.equal("a group that no master has known", p.bodiesFrom("Unknown", 2), "PULL_OFFSET_MOVED 0")
-		time.Sleep(11 * time.Minute)
-		m.equal("a group that is new", p.bodiesFrom("New", 2), "z")
+		m.equal("a group that did not exist at the deletion", p.bodiesFrom("New", 2), "z")
 	})
 }
 
