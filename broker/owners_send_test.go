@@ -106,7 +106,8 @@ func TestAUsersShareOfTopicsAndGroupsOutlastsTheMaster(t *testing.T) {
 			fill(topicsOf(s.a), "a-")
 		},
 		"groups of heartbeats": func(s *teams) {
-			fill(func(name string) bool { return granted(s.a.call(code.HeartBeat, nil, consumerBeat("a", name))) }, "a-")
+			beat := func(name string) bool { return granted(s.a.call(code.HeartBeat, nil, consumerBeat("a", name))) }
+			fill(beat, "a-")
 			fill(topicsOf(s.a), "a-")
 		},
 		"restored topics": func(s *teams) {

@@ -155,7 +155,8 @@ func TestJavaKeys(t *testing.T) {
 		}
 	}
 	want := map[string]int{"BrokerConfig": 243, "MessageStoreConfig": 219, "NettyServerConfig": 18, "NettyClientConfig": 20,
-		"NamesrvConfig": 22, "ControllerConfig": 27, "JraftConfig": 7, "AuthConfig": 26, "BrokerContainerConfig": 9, "System": 6, "Removed": 7}
+		"NamesrvConfig": 22, "ControllerConfig": 27, "JraftConfig": 7, "AuthConfig": 26,
+		"BrokerContainerConfig": 9, "System": 6, "Removed": 7}
 	want["ProxyConfig"], want["Since5.5.1"] = 157, 14
 	if diff := cmp.Diff(want, count); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

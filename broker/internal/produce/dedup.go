@@ -34,7 +34,8 @@ func (p *pendingSend) appendSend(
 	p.result.Searched = req.Repeated && deps.Config().MessageIndexEnable
 	return deps.Dedup.Append(term, &dedup.Send{
 		Topic: topic.TopicName, QueueID: p.result.QueueID, AnyQueue: req.QueueID < 0, Entries: p.entries,
-		WindowSeconds: seconds, User: p.service.separateUser(p.owner.User), Repeated: isRepeated, OnlyFind: req.OnlyFind,
+		WindowSeconds: seconds, User: p.service.separateUser(p.owner.User),
+		Repeated: isRepeated, OnlyFind: req.OnlyFind,
 		Done: func(originals []*dedup.Original, err error) { p.doneDeduplicated(topic.TopicName, originals, err) },
 	}, mayBlock)
 }
