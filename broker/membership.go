@@ -146,10 +146,9 @@ func needsPass(rc code.Request) bool {
 
 // isController implements rpc.Guard.IsController. Until strangers are refused, a controller may be Apache's or
 // that of an earlier release, and is known only by its address.
-func (m *userMembership) isController(r *remoting.Request, from netip.Addr) bool {
+func (m *userMembership) isController(shown string, from netip.Addr) bool {
 	if m.demand() != pass.Close || m.tls.MembershipEnforced() {
 		return m.access.IsControllerHost(from)
 	}
-	text, _ := r.Ext(pass.Field)
-	return m.holder.Recognizes(pass.Parse(text))
+	return m.holder.Recognizes(pass.Parse(shown))
 }

@@ -38,10 +38,12 @@ func readReplicaInfo(r *remoting.Request) (replicaInfo, error) {
 		}
 	}
 	var err error
-	if info.groupID, err = readHistoryID(r, routeext.GroupID); err != nil {
+	info.groupID, err = readHistoryID(r, routeext.GroupID)
+	if err != nil {
 		return info, err
 	}
-	if info.refusedFor, err = readHistoryID(r, routeext.RefusedFor); err != nil {
+	info.refusedFor, err = readHistoryID(r, routeext.RefusedFor)
+	if err != nil {
 		return info, err
 	}
 	if text, ok := r.Ext(routeext.GroupAddress); ok {

@@ -39,8 +39,8 @@ ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 class PortsTest(CheckoutTest):
     def doors(self, machine: Machine, *awaited: int) -> dict[int, set[str]]:
         """Returns what each port that other machines reach serves, once the awaited ports listen."""
-        for port in awaited:
-            self.until(machine, f"ss -Hltn sport = {port} | grep -q .")
+        for number in awaited:
+            self.until(machine, f"ss -Hltn sport = {number} | grep -q .")
         found = {}
         for protocol, _, _, _, address, *_ in map(str.split, machine.sh("ss -Hltun").splitlines()):
             host, _, port = address.rpartition(":")
@@ -231,11 +231,12 @@ class ChartTest(PortsTest):
         broker = machines["mq-broker-a"]
         self.fill(broker)
         monitoring = {5556: PROBES, 5557: METRICS}
-        for name, doors in {
+        allowed: dict[str, dict[int, set[str]]] = {
             "mq-namesrv": monitoring | {9876: ROUTES}, "mq-controller": monitoring | {9878: ELECTIONS},
             "mq-broker-a": monitoring | {10909: PROBES, 10911: PROBES, 10912: set()},
             "mq-proxy": monitoring | {8080: set(), 8081: set()}, "mq-console": {8082: LOGIN},
-        }.items():
+        }
+        for name, doors in allowed.items():
             self.assert_doors(machines[name], doors)
         admin = json.loads(self.files["mq-users"]["initAuthenticationUser"])["password"]
         self.assert_no_password_in(broker, admin, "/home/rocketmq/store")

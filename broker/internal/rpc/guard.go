@@ -42,7 +42,8 @@ type Guard struct {
 	// Refresh takes over the definitions of other broker groups, before a request changes one.
 	Refresh func()
 	// IsController reports whether a request without a member's connection comes from a controller.
-	IsController func(r *remoting.Request, from netip.Addr) bool
+	// It gets the pass that the request shows.
+	IsController func(pass string, from netip.Addr) bool
 }
 
 // protect returns the route of a row whose permission is enforced.

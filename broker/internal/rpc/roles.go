@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/auth/pass"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -84,7 +85,8 @@ func (g *Guard) isController(r *remoting.Request) bool {
 	if g.isMember(r) {
 		return true
 	}
-	return !isForwarded(r) && g.IsController(r, peerAddr(r).Addr())
+	shown, _ := r.Ext(pass.Field)
+	return !isForwarded(r) && g.IsController(shown, peerAddr(r).Addr())
 }
 
 // mayFindReplicationPort admits a new replica that has only Java's keys, and so may know no user.
