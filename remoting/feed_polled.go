@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -82,25 +83,47 @@ func (f *polledFeed) readAlone() {
 	f.reading.Lock() // It waits for the end of joinLocked.
 	pollers.all[f.poller].backup.remove(f)
 	f.reading.Unlock()
-	for {
-		for more := true; more; {
-			more = f.read()
-		}
-		f.reading.Lock()
-		ended := f.take == nil
-		joined := !ended && !f.mayBlock.Load() && f.joinLocked() == nil
-		f.reading.Unlock()
-		if joined {
-			return
-		}
-		if ended {
-			f.release()
-			f.closed(f.err)
-			return
-		}
-		// The next read finds what has interrupted the wait.
-		_, _ = unix.Poll([]unix.PollFd{{Fd: int32(f.fd), Events: unix.POLLIN}}, -1)
+	if !f.readUntilJoined() {
+		f.release()
+		f.closed(f.err)
 	}
+}
+
+// readUntilJoined returns false if the stream has ended.
+func (f *polledFeed) readUntilJoined() (joined bool) {
+	step := func(uintptr) (done bool) {
+		for {
+			f.read()
+			isDrained := !isReadable(f.fd)
+			f.reading.Lock()
+			ended := f.take == nil
+			joined = !ended && !f.mayBlock.Load() && f.joinLocked() == nil
+			f.reading.Unlock()
+			if ended || joined || isDrained {
+				return ended || joined
+			}
+		}
+	}
+	if step(0) {
+		return joined
+	}
+	// A wait in a system call would keep a processor from the clients for up to 10 ms, so the runtime waits.
+	fd, err := unix.FcntlInt(uintptr(f.fd), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return false // The peer connects again.
+	}
+	file := os.NewFile(uintptr(fd), "feed")
+	defer func() { _ = file.Close() }()
+	if raw, err := file.SyscallConn(); err == nil {
+		_ = raw.Read(step) // An error ends the stream too.
+	}
+	return joined
+}
+
+// isReadable reports whether a read would find bytes, an error or the end of the stream.
+func isReadable(fd int) bool {
+	n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+	return n > 0 || errors.Is(err, unix.EINTR)
 }
 
 // read passes on what has arrived, and reports whether there may be more.

@@ -68,7 +68,10 @@ func Listen(
 	router.OnBurst = func() {
 		h.Pop.Popper.Flush()
 		h.Lite.Lite.Flush()
-		h.Send.Producer.Flush()
+		// The clients of a follower append nothing, and must not wait while it writes its master's records.
+		if f := &s.Forwarder; f.Journal.Active() != nil || f.HA.Role().IsMaster {
+			h.Send.Producer.Flush()
+		}
 	}
 	router.OnBacklog = func() {
 		h.Pop.Popper.Flush()

@@ -1037,7 +1037,7 @@ var lockers = map[string][]string{
 		"withSocket",
 	},
 	"remoting/feed_polled.go": {
-		"add", "read", "readAlone", "release", "remove", "start",
+		"add", "read", "readAlone", "readUntilJoined.func", "release", "remove", "start",
 	},
 	"remoting/handoff.go": {
 		"HandOff.func", "duplicateSocket",

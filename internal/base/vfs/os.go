@@ -6,6 +6,8 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -139,7 +141,13 @@ func (o osWithPerm) Create(path string) (File, error) {
 }
 
 // osFile is a File of the kernel.
-type osFile struct{ f *os.File }
+// slowSync is the time of a sync from which the file's writes and syncs give their processor away.
+const slowSync = 5 * time.Millisecond
+
+type osFile struct {
+	f           *os.File
+	syncsSlowly atomic.Bool
+}
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) { return o.f.ReadAt(p, off) }
 
@@ -176,6 +184,17 @@ func (o *osFile) ReadOnce(p []byte, off int64) (int, error) {
 }
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
+	if o.syncsSlowly.Load() && len(p) > 0 { // A write waits for the disk while the inode is being committed.
+		written := 0
+		err := withFd(o.f, func(fd int) (err error) {
+			written, err = slowPwrite(fd, p, off)
+			return err
+		})
+		if err == nil && written == len(p) {
+			return written, nil
+		}
+		// The ordinary way writes all again, and reports what hinders that.
+	}
 	n, err := o.f.WriteAt(p, off)
 	return n, pathError(OpWriteAt, o.f.Name(), err)
 }
@@ -197,7 +216,14 @@ func (o *osFile) Allocate(off, n int64) error {
 }
 
 func (o *osFile) SyncData() error {
-	return pathError(OpSyncData, o.f.Name(), withFd(o.f, fdatasync))
+	sync := fdatasync
+	if o.syncsSlowly.Load() {
+		sync = slowFdatasync
+	}
+	start := time.Now()
+	err := withFd(o.f, sync)
+	o.syncsSlowly.Store(time.Since(start) >= slowSync)
+	return pathError(OpSyncData, o.f.Name(), err)
 }
 
 func (o *osFile) Map(size int64) (Mapping, error) {

@@ -37,3 +37,7 @@ func punch(f *os.File, off, n int64) error { return writeZeros(f, off, off+n) }
 
 // lockFirstByte does nothing: on this system flock also excludes POSIX record locks.
 func lockFirstByte(int) error { return nil }
+
+func slowFdatasync(fd int) error { return fdatasync(fd) }
+
+func slowPwrite(fd int, p []byte, off int64) (int, error) { return unix.Pwrite(fd, p, off) }
