@@ -1,7 +1,8 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
 """Compares a send's p99 on three replicas when one disk takes 50 ms, and when none does. It needs root.
 
-The client stays at its broker throughout, as it does between two polls of its route. Fails if a floor is missed.
+Fails if a client at the master misses the floor. One at the slow replica is only reported, because it leaves at the
+next poll of its route.
 """
 
 import argparse
@@ -55,6 +56,7 @@ class Case:
     title: str
     slow: Callable[[Group], Server]
     entry: Callable[[Group], Server]
+    follows_route: bool
 
 
 def measure(group: Group, case: Case, seconds: float) -> tuple[float, float]:
@@ -63,7 +65,8 @@ def measure(group: Group, case: Case, seconds: float) -> tuple[float, float]:
     slow, entry = case.slow(group), case.entry(group)
     quick = group.p99(entry, seconds)
     group.disks[slow].limit(SLOW)
-    return group.p99(entry, ADAPTATION_SECONDS) / quick, group.p99(entry, seconds) / quick
+    early = group.p99(entry, ADAPTATION_SECONDS)
+    return early / quick, group.p99(group.master() if case.follows_route else entry, seconds) / quick
 
 
 def follower(group: Group) -> Server:
@@ -71,9 +74,10 @@ def follower(group: Group) -> Server:
 
 
 CASES = [
-    Case("a follower's disk, client at the master", follower, Group.master),
-    Case("a follower's disk, client at that follower", follower, follower),
-    Case("the master's disk, client at that broker", Group.master, Group.master),
+    Case("a follower's disk, client at the master", follower, Group.master, True),
+    Case("the master's disk, client at the next master", Group.master, Group.master, True),
+    Case("a follower's disk, client at that follower", follower, follower, False),
+    Case("the master's disk, client at that broker", Group.master, Group.master, False),
 ]
 
 
@@ -90,9 +94,10 @@ def main() -> int:
             with tempfile.TemporaryDirectory() as directory, Group(Path(directory)).start() as group:
                 turns.append(measure(group, case, options.seconds))
         early, late = (statistics.median(ratios) for ratios in zip(*turns, strict=True))
-        print(f"{'FAIL ' * (late > FLOOR)}{case.title}: {late:.2f} times, "
+        missed = case.follows_route and late > FLOOR
+        print(f"{'FAIL ' * missed}{case.title}: {late:.2f} times, "
               f"and {early:.1f} in the first {ADAPTATION_SECONDS} s", flush=True)
-        status |= late > FLOOR
+        status |= missed
     return status
 
 
