@@ -148,7 +148,7 @@ class Recommended(Cluster):
         """Lets the master's disk count as full until another replica has taken over."""
         def allow(broker: Server, percent: int) -> None:
             self.castor("admin", "updateBrokerConfig", "-b", broker.address, "-k", "diskSpaceWarningLevelRatio",
-                        "-v", percent, "--yes")
+                        "-v", percent)
 
         full = self.master()
         new = self._replace_master(lambda old: allow(old, 1))
