@@ -215,8 +215,8 @@ func TestANeededFollowerLimitsTimers(t *testing.T) {
 	})
 }
 
+// It has real timeouts, so it does not run beside the tests that take all processors.
 func TestSendsDoNotFillTheFollowersThatMustConfirmTheCopies(t *testing.T) {
-	t.Parallel()
 	g := startSmallGroup(t, 400, 60, 60)
 	master := g[0]
 	for range 9 * 16 {
