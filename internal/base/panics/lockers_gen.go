@@ -1021,8 +1021,11 @@ var lockers = map[string][]string{
 	"proxy/internal/upstream/group.go": {
 		"setElected", "setRegistered",
 	},
+	"proxy/internal/upstream/heartbeat.go": {
+		"SetHeartbeat", "currentHeartbeat",
+	},
 	"proxy/internal/upstream/link.go": {
-		"Broadcast", "SetHeartbeat", "attach", "current", "rejoin", "startRejoin",
+		"Broadcast", "attach", "current", "rejoin", "startRejoin",
 	},
 	"proxy/internal/upstream/silence.go": {
 		"Begin", "Begin.func", "End",

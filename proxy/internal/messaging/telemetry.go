@@ -352,9 +352,9 @@ func (ch *channel) register(context.Context) {
 
 	var err error
 	if cluster := ch.service.Cluster; ch.streamless {
-		err = ch.link.Broadcast(cluster.Brokers(), req, backgroundTimeout)
+		err = ch.link.Register(cluster.Brokers(), backgroundTimeout)
 	} else {
-		err = ch.link.Broadcast(cluster.BrokersOf(ch.call.ctx, topics...), req, backgroundTimeout)
+		err = ch.link.Register(cluster.BrokersOf(ch.call.ctx, topics...), backgroundTimeout)
 		err = cmp.Or(err, ch.sendSettings(p, false))
 	}
 	if err != nil {

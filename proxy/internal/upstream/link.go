@@ -67,12 +67,8 @@ type attachment struct {
 	observesLimits, asked atomic.Bool
 	// isUnwelcome is set if the master had no room for the last heartbeat.
 	isUnwelcome atomic.Bool
-}
-
-func (a *attachment) noteHeartbeat(reply *remoting.Reply, err error) {
-	if err == nil {
-		a.isUnwelcome.Store(code.Response(reply.Code) == code.SystemBusy)
-	}
+	// beating is full while a heartbeat awaits its answer.
+	beating chan struct{}
 }
 
 // attachmentOf takes a connection that current or attach has returned.
@@ -95,14 +91,6 @@ func (l *Link) Close() {
 	l.closed.Store(true)
 	l.client.Close()
 	l.releaseCharges()
-}
-
-// SetHeartbeat sets the request with which every new connection begins. While there is one, the
-// link follows each of its groups to the next master.
-func (l *Link) SetHeartbeat(req *Request) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.heartbeat = req
 }
 
 // Broadcast sends a request to the given brokers and to all that the link has used. It returns at
@@ -186,7 +174,7 @@ func (l *Link) repeat(ctx context.Context, broker string, req *Request) (*remoti
 				return reply, nil
 			}
 			err = reply.Err()
-		case l.closed.Load() || g.ctx.Err() != nil:
+		case l.closed.Load(), g.ctx.Err() != nil, errors.Is(err, ErrLinkClosed):
 			return nil, ErrLinkClosed
 		case hasNotLeft(err), errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
@@ -257,6 +245,12 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 		}
 	}
 	to := attachmentOf(conn)
+	if req.Code == code.HeartBeat {
+		if err := l.beginHeartbeat(ctx, to, req); err != nil {
+			return nil, err
+		}
+		defer to.endHeartbeat()
+	}
 	h, body, err := l.cluster.stamp(*req, to)
 	if err == nil && l.cluster.mustReadMessage(*req, to) {
 		err = l.cluster.checkMessage(ctx, *req, to)
@@ -348,7 +342,10 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if conn.Data.Load() != nil {
 		return conn, nil
 	}
-	a := &attachment{group: g, master: m, conn: conn, isCastor: isCastor, stop: context.AfterFunc(m.ctx, conn.Close)}
+	a := &attachment{
+		group: g, master: m, conn: conn, isCastor: isCastor, stop: context.AfterFunc(m.ctx, conn.Close),
+		beating: make(chan struct{}, 1),
+	}
 	conn.Data.Store(a)
 	if !conn.Alive() { // Closed may have run before the attachment was stored.
 		a.stop()
@@ -357,12 +354,7 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if m == g.master.Load() {
 		l.attached[g.name] = a
 	}
-	if beat := l.heartbeat; beat != nil {
-		// A heartbeat that cannot leave has been refused to its client, and must not fail another request.
-		if h, body, err := l.cluster.stamp(*beat, a); err == nil {
-			conn.Go(beat.Code, h, body, a.noteHeartbeat)
-		}
-	}
+	l.greetLocked(a)
 	return conn, nil
 }
 

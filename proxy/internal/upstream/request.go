@@ -43,6 +43,8 @@ type Request struct {
 	Oneway bool
 	// doubt has the outcomes of the attempts at a send. See NoteAttempt.
 	doubt remoting.Doubt
+	// isOfLink is set if the request stands for the link's newest heartbeat. See Link.Register.
+	isOfLink bool
 	// Late, if set, receives a reply that arrives after the caller has stopped waiting.
 	Late func(*remoting.Reply)
 }
