@@ -100,8 +100,21 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 	if _, isTest := t.(*testing.T); isTest {
 		b.disk = vfs.Unsynced{}
 	}
+	t.Cleanup(b.showLogsAfterFailure)
 	t.Cleanup(b.stop)
 	return b
+}
+
+// showLogsAfterFailure prints the last warnings of a broker, because a test in real time may not fail again.
+func (b *testBroker) showLogsAfterFailure() {
+	if !b.t.Failed() || b.logs == nil {
+		return
+	}
+	const shown = 60
+	entries := b.logs.All()
+	for _, e := range entries[max(0, len(entries)-shown):] {
+		b.t.Logf("%s %s: %s %v", e.Time.Format(time.StampMilli), b.keys["storePathRootDir"], e.Message, e.ContextMap())
+	}
 }
 
 func (b *testBroker) start() {
