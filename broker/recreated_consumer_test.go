@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -173,5 +174,26 @@ func TestGroupIsOwedATopicThatIsCreatedAfterItsLastMemberHasGone(t *testing.T) {
 		s := &service{name: "G"}
 		s.testBroker = b.testBroker
 		check.Equal(t, "missed", s.missedCount(), 1)
+	})
+}
+
+func TestTheMarkOfADeletionSparesNewGroupsOfATopicWithManyReaders(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}}
+		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		time.Sleep(3 * time.Minute)
+		c.sendTags("x y z")
+		for i := range 40 {
+			b.client.pull(fmt.Sprint("a-reader-of-the-first-topic-", i), "Lanes", 0, 0)
+		}
+		c.recreateTopic()
+		c.sendTags("a b c d")
+		for group, want := range map[string]code.Response{
+			"a-reader-of-the-first-topic-7": code.PullOffsetMoved, "new": code.Success,
+		} {
+			got, _ := b.client.pull(group, "Lanes", 0, 3)
+			check.Equal(t, "the answer to "+group, got, want)
+		}
 	})
 }

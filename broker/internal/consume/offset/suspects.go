@@ -1,31 +1,22 @@
 package offset
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
-	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // Only a consumer that ran before a deletion can hold offsets of the deleted topic. So the deletion names the groups
 // that may have had one, and its mark spares all others. Those may begin at an offset of their own choice.
 
-var suspectNotes = note.Table[[]string]{Subject: note.Suspects}
+var suspectNotes = note.Table[*groupFilter]{Subject: note.Suspects}
 
 // isSuspect reports whether the mark of a deletion applies to a group. It does not allocate.
 func (s *Service) isSuspect(k Key) bool {
-	text := suspectNotes.Text(s.Tables, k)
-	if text == "" || s.Meta.IsImpliedGroup(k.Group) { // An implied group runs without a trace.
+	if s.Meta.IsImpliedGroup(k.Group) { // An implied group runs without a trace.
 		return true
 	}
-	for name := range strings.SplitSeq(text, `"`) { // JSON escapes no character of a stored group's name.
-		if name == k.Group {
-			return true
-		}
-	}
-	return false
+	suspects, wereNamed := parseGroupFilter(suspectNotes.Text(s.Tables, k))
+	return !wereNamed || suspects.mayHave(k.Group)
 }
 
 // runningGroups returns the groups that may have a consumer now. isKnown is false if any name may be that of one.
@@ -48,31 +39,30 @@ func (s *Service) runningGroups() (groups []string, isKnown bool) {
 // isMarked means that the mark of an earlier deletion has not ended.
 func (s *Service) nameSuspects(topic string, running []string, isMarked bool) []state.Change {
 	k := Key{Topic: topic}
-	var groups []string
+	var suspects groupFilter
 	if isMarked { // Consumers may not have pulled since an earlier deletion.
 		var wereNamed bool
-		if groups, wereNamed = suspectNotes.Get(s.Tables, k); !wereNamed {
+		if suspects, wereNamed = parseGroupFilter(suspectNotes.Text(s.Tables, k)); !wereNamed {
 			return nil
 		}
 	}
-	groups = append(groups, s.Tables.Readers(topic)...)
+	add := func(group string) {
+		if !s.Meta.IsImpliedGroup(group) {
+			suspects.add(group)
+		}
+	}
+	for _, group := range s.Tables.Readers(topic) {
+		add(group)
+	}
 	s.readingsMu.RLock()
 	for _, r := range s.readings.ofTopic(topic) { // It may only have asked where to start.
-		groups = append(groups, r.key.Group)
+		add(r.key.Group)
 	}
 	s.readingsMu.RUnlock()
 	for _, group := range running {
 		if !s.Members.Unsubscribed(group, topic) {
-			groups = append(groups, group)
+			add(group)
 		}
 	}
-	slices.Sort(groups)
-	groups = slices.DeleteFunc(slices.Compact(groups), s.Meta.IsImpliedGroup)
-	// A longer note would outlast the topic, and count against the limits of all users. Without the note, the
-	// mark applies to every group.
-	put := suspectNotes.Put(k, groups)
-	if f := put.Filter; limits.ExcessOfRow(len(f.Topic)+len(f.ConsumerGroup)+len(f.Expression)) == 0 {
-		return []state.Change{put}
-	}
-	return nil
+	return []state.Change{suspectNotes.Put(k, &suspects)}
 }
