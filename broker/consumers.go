@@ -40,7 +40,7 @@ func (b *Broker) createConsumerServices() {
 			return role.Rule.Copies != 1 && len(role.SyncStateSet) < role.Replicas
 		},
 		FollowsLoss: b.followsLoss, LossIsMarked: b.lossIsMarked,
-		ReportLoss: func() []state.Change { return skips.ReportUnclean(b.isTorn(), b.store.Log.Appended()) },
+		ReportLoss: func() []state.Change { return skips.ReportUnclean(b.lacksItsEnd(), b.store.Log.Appended()) },
 		FirstKept:  lateUnread{b}.FirstKept,
 	})
 	b.journal.Register("offsets", b.offsets)
@@ -104,10 +104,13 @@ func (b *Broker) createConsumerServices() {
 // isTorn reports whether this log may lack acknowledged records, and no election has judged that.
 func (b *Broker) isTorn() bool { return b.conf.Load().FixedRoles() && b.store.Torn() }
 
+// lacksItsEnd reports whether this log may end before acknowledged records, for a reason other than an election.
+func (b *Broker) lacksItsEnd() bool { return b.isTorn() || b.isRestored.Load() }
+
 // followsLoss reports whether consumers may have received messages that this master's log lacks.
 func (b *Broker) followsLoss() bool {
 	endsInDoubt := b.conf.Load().FixedRoles() && b.store.EndsInDoubt()
-	return b.isTorn() || endsInDoubt || b.isRestored.Load() || b.ha.Status().FollowsLoss(b.store.Log)
+	return b.lacksItsEnd() || endsInDoubt || b.ha.Status().FollowsLoss(b.store.Log)
 }
 
 func (b *Broker) lossIsMarked() error {

@@ -248,7 +248,7 @@ var availability = []Rule{
 		Summary: "{{ $labels.broker_set }} may have lost acknowledged messages in an unclean start or election.",
 		Format:  "%s may have lost acknowledged messages in an unclean start or election.",
 		Meaning: "A broker group got a master that may lack the newest acknowledged messages, " +
-			"for example after a power cut under `ASYNC_FLUSH`.",
+			"for example after a power cut under `ASYNC_FLUSH`, or from a backup.",
 		Remedy: "Let the producers check their sends from before the time that `castor missed list` shows. " +
 			"`castor find KEY` says whether a message is stored. Then run `castor missed dismiss -all`, " +
 			"which dismisses all missed messages.",

@@ -6,8 +6,8 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// An unclean start or election may have taken the end of the log. Nobody can tell which messages that had, so
-// one note reports the event until an operator dismisses it.
+// An unclean start or election, or a restoration, may have taken the end of the log. Nobody can tell which
+// messages that had, so one note reports the event until an operator dismisses it.
 
 // uncleanReport describes the latest such event.
 type uncleanReport struct {
@@ -33,7 +33,7 @@ func (sv *Service) uncleanReport() (report uncleanReport, isNew bool) {
 	return report, false
 }
 
-// ReportUnclean returns the changes that report a torn log or a new unclean election, at a log offset.
+// ReportUnclean returns the changes that report a torn or restored log, or a new unclean election, at a log offset.
 func (sv *Service) ReportUnclean(isTorn bool, offset int64) []state.Change {
 	last, isNew := sv.uncleanReport()
 	if !isTorn && !isNew {
