@@ -130,9 +130,16 @@ func TestRequestIsRepeatedOnlyAfterItsDeadline(t *testing.T) {
 }
 
 func TestFollowerStoresASendOnceAlthoughItRepeatsIt(t *testing.T) {
-	for name, fault := range map[string]func(*trio){
-		"the link breaks":  func(g *trio) { g.follower.Broker.client.Drop(g.master.Addr()) },
-		"the master stops": func(g *trio) { g.master.stop() },
+	breakLink := func(g *trio) { g.follower.Broker.client.Drop(g.master.Addr()) }
+	stopMaster := func(g *trio) { g.master.stop() }
+	for name, c := range map[string]struct {
+		fault    func(*trio)
+		property string
+	}{
+		"the link breaks":                 {breakLink, "UNIQ_KEY"},
+		"the master stops":                {stopMaster, "UNIQ_KEY"},
+		"the link breaks, without a key":  {breakLink, "TAGS"},
+		"the master stops, without a key": {stopMaster, "TAGS"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -144,9 +151,9 @@ func TestFollowerStoresASendOnceAlthoughItRepeatsIt(t *testing.T) {
 				defer faulty.Wait()
 				faulty.Go(func() {
 					time.Sleep(150 * time.Millisecond)
-					fault(g)
+					c.fault(g)
 				})
-				sent := g.follower.client.send("T", 0, "second", "UNIQ_KEY", "b")
+				sent := g.follower.client.send("T", 0, "second", c.property, "b")
 				check.Equal(t, "the offset", sent.QueueOffset, 1)
 				time.Sleep(time.Second)
 				check.Equal(t, "messages", len(g.other.all("T", 0)), 2)

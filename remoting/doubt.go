@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"cmp"
 	"errors"
 	"net"
 
@@ -13,7 +14,23 @@ import (
 // outcome of each attempt in one. From the first doubt on, it marks its attempts, so that the master stores
 // the messages once, and it passes on no refusal, which would tell the producer that they are not stored.
 // The zero Doubt is that of a send which has not been attempted.
-type Doubt struct{ mayBeStored bool }
+type Doubt struct {
+	mayBeStored bool
+	// uniqueKey is the rocketmq.UniqueKeyField that this server has chosen for the send, or empty.
+	uniqueKey string
+}
+
+// DoubtOf returns the Doubt of a client's send that a server is about to pass on.
+func DoubtOf(send *Command) Doubt {
+	properties, ok := send.extBytes("i")
+	if !ok {
+		properties, _ = send.extBytes("properties")
+	}
+	if _, hasKey := send.extBytes(rocketmq.UniqueKeyField); hasKey || !rocketmq.LacksUniqueKey(properties) {
+		return Doubt{}
+	}
+	return Doubt{uniqueKey: rocketmq.NewUniqueKey()}
+}
 
 // Note records the outcome of a call. A reply counts even if it comes with an error.
 func (d *Doubt) Note(reply *Reply, err error) {
@@ -37,6 +54,9 @@ func (d Doubt) MayBeStored() bool { return d.mayBeStored }
 
 // Mark returns the header for a server's next attempt. Apache's brokers take the mark for a part of the signature.
 func (d Doubt) Mark(h header.Appender) header.Appender {
+	if d.uniqueKey != "" {
+		h = rocketmq.WithFields(h, rocketmq.UniqueKeyField, d.uniqueKey)
+	}
 	if !d.mayBeStored {
 		return h
 	}
@@ -72,6 +92,12 @@ func HasNotLeft(err error) bool {
 func isDialError(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"
+}
+
+// UniqueKey returns the rocketmq.UniqueKeyField of a send, which this server may have chosen itself.
+func (r *Request) UniqueKey() string {
+	key, _ := r.Ext(rocketmq.UniqueKeyField)
+	return cmp.Or(key, r.doubt.uniqueKey)
 }
 
 // IsRepeated reports whether this server, or anybody before it, may have had a send stored already.

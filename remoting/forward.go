@@ -78,6 +78,9 @@ func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, m
 	isSend := rocketmq.IsSend(code.Request(r.Code))
 	if isSend {
 		cmd.Enc = header.Binary // It is cheaper on both servers.
+		if r.doubt == (Doubt{}) {
+			r.doubt = DoubtOf(&r.Command)
+		}
 		h = r.doubt.Mark(h)
 	}
 	reply, err := c.callBatched(ctx, &cmd, h, r.Body, r.GiveTurn)

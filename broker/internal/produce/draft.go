@@ -54,7 +54,7 @@ func (s *Service) draftSingle(
 
 	p.props = append(p.props, message.PropSeparator)
 	if props.uniqueKey == nil {
-		p.uniqueKey = s.keys.appendNext(p.uniqueKey)
+		p.uniqueKey = s.keys.AppendNext(p.uniqueKey)
 		p.props = message.AppendProp(p.props, message.PropUniqueKey, p.uniqueKey)
 	} else {
 		p.uniqueKey = append(p.uniqueKey, props.uniqueKey...)

@@ -3,7 +3,6 @@ package produce
 import (
 	"bytes"
 	"strconv"
-	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/broker/internal/stats"
@@ -134,20 +133,4 @@ func (s *Service) brokerProps(cfg *conf.Broker) []byte {
 	text = message.AppendProp(text, message.PropCluster, cfg.BrokerClusterName)
 	s.addedProps.Store(&cachedProps{cfg, text})
 	return text
-}
-
-// keyGenerator makes unique keys for messages that arrive without one.
-type keyGenerator struct {
-	prefix  uint64 // random
-	counter atomic.Uint64
-}
-
-// appendNext appends 32 upper-case hex digits, the form that clients generate.
-func (g *keyGenerator) appendNext(dst []byte) []byte {
-	for _, word := range [...]uint64{g.prefix, g.counter.Add(1)} {
-		for shift := 60; shift >= 0; shift -= 4 {
-			dst = append(dst, "0123456789ABCDEF"[word>>shift&0xF])
-		}
-	}
-	return dst
 }

@@ -13,7 +13,6 @@
 package produce
 
 import (
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +34,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -94,7 +94,7 @@ type Service struct {
 	deps       Deps
 	pool       sync.Pool // of *pendingSend
 	addedProps atomic.Pointer[cachedProps]
-	keys       keyGenerator
+	keys       *rocketmq.KeyGenerator
 	queued     limits.Holdings // See queueFull.
 	// unapplied counts the timers and the transactions of users with a quota while they are being sent.
 	unapplied [2]limits.Holdings
@@ -104,7 +104,7 @@ var _ brokerapi.Producer = (*Service)(nil)
 
 // New returns a service. It has no goroutines of its own.
 func New(deps Deps) *Service {
-	s := &Service{deps: deps, keys: keyGenerator{prefix: rand.Uint64()}}
+	s := &Service{deps: deps, keys: rocketmq.NewKeyGenerator()}
 	s.pool.New = s.allocatePending
 	return s
 }

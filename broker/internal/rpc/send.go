@@ -61,8 +61,12 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 			return err
 		}
 	}
+	isStatic := !isReply && x.Static.Translates(h.Topic, h.Lo)
+	if !h.Batch.Or(false) {
+		h.Properties = withUniqueKey(r, h.Properties, isStatic)
+	}
 	var shift static.Shift
-	if !isReply && x.Static.Translates(h.Topic, h.Lo) {
+	if isStatic {
 		var task *static.Task
 		if shift, task = x.Static.Send(x.origin(r), h, r.Body); task != nil {
 			return x.startTask(r, task, nil)
@@ -106,6 +110,16 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 		return x.refuse(r, x.Finish(r, err, nil))
 	}
 	return nil
+}
+
+// withUniqueKey returns the properties of a single message, with the key that a server has chosen for all its
+// attempts. This broker is that server if it may pass the message on.
+func withUniqueKey(r *remoting.Request, properties string, mayPassOn bool) string {
+	key := r.UniqueKey()
+	if key == "" && mayPassOn {
+		key = rocketmq.NewUniqueKey()
+	}
+	return rocketmq.WithUniqueKey(properties, key)
 }
 
 // refuse answers a rejected send. Clients read the region and trace switch from such replies too.

@@ -144,6 +144,9 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		e.request = upstream.Request{
 			Caller: e.caller, Code: rc, Header: e.fields, Body: bytes.Clone(r.Body), Oneway: r.IsOneway(),
 		}
+		if rocketmq.IsSend(rc) {
+			e.request.Doubt = remoting.DoubtOf(&r.Command)
+		}
 		if !e.isPoll() {
 			x.Active.Add(1)
 		}

@@ -137,7 +137,7 @@ func (l *Link) Do(ctx context.Context, broker string, req Request) (*remoting.Re
 // that an earlier attempt may have stored fails with SERVICE_NOT_AVAILABLE in place of a refusal.
 func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.Reply, error) {
 	reply, err := l.repeat(ctx, broker, &req)
-	if !req.doubt.MayBeStored() {
+	if !req.Doubt.MayBeStored() {
 		return reply, err
 	}
 	failure := err
@@ -151,7 +151,7 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 	if hasNotLeft(failure) {
 		last = code.SystemBusy // It is a refusal of the proxy's own, whatever its code.
 	}
-	if rc, replaced := req.doubt.Verdict(last, remark); replaced != remark {
+	if rc, replaced := req.Doubt.Verdict(last, remark); replaced != remark {
 		return nil, code.New(rc, "%s", replaced)
 	}
 	return reply, err
@@ -262,9 +262,6 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 		if h, err = to.bound(ctx, h); err != nil {
 			return nil, err
 		}
-	}
-	if to.isCastor {
-		h = req.doubt.Mark(h)
 	}
 	reply, err := l.transmit(ctx, conn, req, h, body)
 	req.NoteAttempt(reply, err)

@@ -41,8 +41,8 @@ type Request struct {
 	Header header.Appender
 	Body   []byte
 	Oneway bool
-	// doubt has the outcomes of the attempts at a send. See NoteAttempt.
-	doubt remoting.Doubt
+	// Doubt has the outcomes of the attempts at a send. See NoteAttempt.
+	Doubt remoting.Doubt
 	// isOfLink is set if the request stands for the link's newest heartbeat. See Link.Register.
 	isOfLink bool
 	// Late, if set, receives a reply that arrives after the caller has stopped waiting.
@@ -52,7 +52,7 @@ type Request struct {
 // NoteAttempt records the result of an attempt, so that Link.Call knows whether it repeats a send.
 func (req *Request) NoteAttempt(reply *remoting.Reply, err error) {
 	if rocketmq.IsSend(req.Code) && !hasNotLeft(err) {
-		req.doubt.Note(reply, err)
+		req.Doubt.Note(reply, err)
 	}
 }
 

@@ -38,7 +38,11 @@ func (e refusedError) Unwrap() error { return e.error }
 func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, error) {
 	access := &c.cfg.Access
 	if req.Caller == nil {
-		return access.Own().Sign(req.Header, req.Body), req.Body, nil
+		h := access.Own().Sign(req.Header, req.Body)
+		if to.isCastor {
+			h = req.Doubt.Mark(h)
+		}
+		return h, req.Body, nil
 	}
 	marked := forwardedHeader{inner: req.Header}
 	if identity := req.Caller.Identity; identity != nil {
@@ -66,7 +70,7 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, e
 	if c.cfg.TLS.IsMember() || to.conn.IsMember() {
 		marked.addr = req.Caller.Addr.String()
 	}
-	return marked, req.Body, nil
+	return req.Doubt.Mark(marked), req.Body, nil
 }
 
 // signsAsCaller reports whether a broker that gets the signer's signature sees the caller's own user.

@@ -36,6 +36,12 @@ func TestRepeatedSendIsStoredOnceAlthoughItsQueueHasMoved(t *testing.T) {
 }
 
 func TestSendThatIsPassedOnIsStoredOnceAlthoughTheOwnerCrashes(t *testing.T) {
+	for _, property := range []string{"UNIQ_KEY", "TAGS"} {
+		t.Run("with "+property, func(t *testing.T) { sendThroughACrashOfTheOwner(t, property) })
+	}
+}
+
+func sendThroughACrashOfTheOwner(t *testing.T, property string) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		w := start(t, testcluster.Options{FixedPorts: true, Keys: testcluster.Keys{"flushDiskType": "SYNC_FLUSH"}})
 		owner := w.Broker(w.addrs["a"])
@@ -56,7 +62,7 @@ func TestSendThatIsPassedOnIsStoredOnceAlthoughTheOwnerCrashes(t *testing.T) {
 			w.Crash(owner)
 			w.Restart(owner)
 		})
-		offset := w.send("c", "second", "UNIQ_KEY", "k")
+		offset := w.send("c", "second", property, "k")
 		restart.Wait()
 		check.Equal(t, "the offset", offset, 1)
 		w.expect("a", "g", 0, "first", "second")
