@@ -152,7 +152,11 @@ class Recommended(Cluster):
 
         full = self.master()
         new = self._replace_master(lambda old: allow(old, 1))
+        host, recovery = self.hosts[full.ip], "disk has room again"
+        earlier = host.log().count(recovery)
         allow(full, 90)
+        # Until the broker has measured its disk again, it would give the master role away at once.
+        host.wait("the room on the disk", lambda: host.log().count(recovery) > earlier)
         self.heal()
         return new
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -221,9 +222,21 @@ func (m *remotingMember) announce() {
 	}}}
 	for _, addr := range m.brokerAddrs() {
 		m.brokers[addr] = true
-		check.Must(0, m.call(m.client, addr, code.HeartBeat, beat).Err())
+		m.unlessCrashed(addr, func() { check.Must(0, m.call(m.client, addr, code.HeartBeat, beat).Err()) })
 	}
 	m.beatAt = time.Now()
+}
+
+// unlessCrashed makes a request to a replica. Like a client, it passes over one that has been killed while a route
+// still lists it. The address that serves the clients must always answer.
+func (m *remotingMember) unlessCrashed(addr string, request func()) {
+	failure := attempt(request)
+	err, _ := failure.(error)
+	_, isAnswer := errors.AsType[*code.Error](err)
+	hasCrashed := err != nil && !isAnswer && addr != m.Broker
+	if failure != nil && !hasCrashed {
+		panic(failure)
+	}
 }
 
 func (m *remotingMember) beatIfDue() {
@@ -235,7 +248,9 @@ func (m *remotingMember) beatIfDue() {
 func (m *remotingMember) disconnect(goodbye bool) {
 	for addr := range m.brokers {
 		if goodbye {
-			m.call(m.client, addr, code.UnregisterClient, nil, "clientID", m.id, "consumerGroup", m.group)
+			m.unlessCrashed(addr, func() {
+				m.call(m.client, addr, code.UnregisterClient, nil, "clientID", m.id, "consumerGroup", m.group)
+			})
 		}
 	}
 	if !goodbye { // Otherwise the process lives on, with other clients.
