@@ -147,6 +147,11 @@ func (c *grpcClient) send(how string, queue int, list []outgoing) (string, func(
 		})
 	}
 	sent := invoke[mqv2.SendMessageResponse](c.ctx, c, req)[0]
+	isBusy := strings.HasSuffix(sent.Status.GetMessage(), "(SERVICE_NOT_AVAILABLE)") ||
+		strings.HasSuffix(sent.Status.GetMessage(), "(SYSTEM_BUSY)")
+	if isBusy && !c.allows(unconfirmedSend) { // As in side.call.
+		panic(sent.Status.GetMessage() + void)
+	}
 	return c.codeOf(sent.Status), func(how string) string {
 		entry := sent.Entries[0]
 		if how == "recall" {

@@ -97,6 +97,18 @@ func mayBeJudgedAgain(castor, apache []string) bool {
 	})
 }
 
+// mayBeSentBackAgain reports whether the first difference can be that of the row recreatedTopic: after the topic was
+// recreated, Castor delivers more than Apache, and all that Apache does. That depends on the time of an election.
+func mayBeSentBackAgain(castor, apache []string) bool {
+	n := equalLines(castor, apache)
+	if n == len(castor) || !strings.Contains(strings.Join(castor[:n+1], "\n"), "(recreate ") {
+		return false
+	}
+	got, want := deliveredBody.FindAllString(castor[n], -1), deliveredBody.FindAllString(apache[n], -1)
+	isSkipped := func(body string) bool { return !slices.Contains(got, body) }
+	return len(got) > len(want) && !slices.ContainsFunc(want, isSkipped)
+}
+
 // allows marks a place that makes allowance for a listed difference. It reports whether this is Apache's side.
 func (s *side) allows(row) bool { return s.Name == apacheName }
 

@@ -83,7 +83,11 @@ func (c *comparison) difference(p program) string {
 	transcript := make(chan []string)
 	go func() { transcript <- c.castor(p) }()
 	want, got := c.apache(p), <-transcript
-	if !p.pulls() && mayBeJudgedAgain(got, want) {
+	isListedRace := mayBeJudgedAgain
+	if p.pulls() {
+		isListedRace = mayBeSentBackAgain
+	}
+	if isListedRace(got, want) {
 		c.castorRepeats.Add(1)
 		got = c.castor(p)
 	}
