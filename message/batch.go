@@ -17,7 +17,7 @@ type BatchItem struct {
 }
 
 // Batch walks the body of SEND_BATCH_MESSAGE: mini records of total size, magic, CRC, flag, body and properties
-// (MessageDecoder.encodeMessage). Magic and CRC of the client are ignored.
+// (MessageDecoder.encodeMessage). Size, magic and CRC are ignored, as by Java's MessageExtEncoder.
 type Batch []byte
 
 // Next cuts the first message off. ok is false at the end.
@@ -30,15 +30,14 @@ func (b *Batch) Next() (item BatchItem, ok bool, err error) {
 	if len(p) < fixed {
 		return item, false, fmt.Errorf("%w: only %d bytes are left, too few for a message", ErrBatch, len(p))
 	}
-	size := int64(int32(binary.BigEndian.Uint32(p)))
 	bodyLen := int64(int32(binary.BigEndian.Uint32(p[16:])))
-	if size < fixed || size > int64(len(p)) || bodyLen < 0 || fixed+bodyLen > size {
-		return item, false, fmt.Errorf("%w: message of %d bytes with a body of %d in %d remaining bytes",
-			ErrBatch, size, bodyLen, len(p))
+	if bodyLen < 0 || fixed+bodyLen > int64(len(p)) {
+		return item, false, fmt.Errorf("%w: a body of %d bytes in %d remaining bytes", ErrBatch, bodyLen, len(p))
 	}
 	propLen := int64(int16(binary.BigEndian.Uint16(p[20+bodyLen:])))
-	if propLen < 0 || fixed+bodyLen+propLen != size {
-		return item, false, fmt.Errorf("%w: message of %d bytes with properties of %d", ErrBatch, size, propLen)
+	size := fixed + bodyLen + propLen
+	if propLen < 0 || size > int64(len(p)) {
+		return item, false, fmt.Errorf("%w: properties of %d bytes in %d remaining bytes", ErrBatch, propLen, len(p))
 	}
 	item = BatchItem{
 		Flag:       int32(binary.BigEndian.Uint32(p[12:])),

@@ -2109,8 +2109,6 @@ func (h *PopLiteMessageRequest) Missing(present uint64) string {
 		return "invisibleTime"
 	case present&(1<<5) == 0:
 		return "pollTime"
-	case present&(1<<6) == 0:
-		return "bornTime"
 	}
 	return ""
 }
@@ -3628,8 +3626,6 @@ func (h *PopMessageRequest) Missing(present uint64) string {
 		return "invisibleTime"
 	case present&(1<<5) == 0:
 		return "pollTime"
-	case present&(1<<6) == 0:
-		return "bornTime"
 	case present&(1<<7) == 0:
 		return "initMode"
 	}
@@ -4145,8 +4141,6 @@ func (h *NotificationRequest) Missing(present uint64) string {
 		return "queueId"
 	case present&(1<<3) == 0:
 		return "pollTime"
-	case present&(1<<4) == 0:
-		return "bornTime"
 	}
 	return ""
 }

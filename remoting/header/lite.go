@@ -1,6 +1,8 @@
 package header
 
 // PopLiteMessageRequest is POP_LITE_MESSAGE.
+//
+//header:tolerate bornTime
 type PopLiteMessageRequest struct {
 	ClientID      string `h:"clientId,required"`
 	ConsumerGroup string `h:"consumerGroup,required"`

@@ -3,6 +3,7 @@ package header
 // PopMessageRequest is POP_MESSAGE.
 //
 //header:alias
+//header:tolerate bornTime
 type PopMessageRequest struct {
 	ConsumerGroup string `h:"consumerGroup,required"`
 	Topic         string `h:"topic,required"`
@@ -73,6 +74,8 @@ type ChangeInvisibleTimeResponse struct {
 }
 
 // NotificationRequest is NOTIFICATION: wait until there is something to pop.
+//
+//header:tolerate bornTime
 type NotificationRequest struct {
 	ConsumerGroup string `h:"consumerGroup,required"`
 	Topic         string `h:"topic,required"`

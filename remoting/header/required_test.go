@@ -47,6 +47,7 @@ func TestFieldsThatClientsOmitAreTolerated(t *testing.T) {
 	}{
 		{"C++", code.UpdateAndCreateTopic, "topic defaultTopic readQueueNums writeQueueNums perm topicFilterType"},
 		{"Go", code.InvokeBrokerToResetOffset, "topic group timestamp"},
+		{"Lua", code.PopMessage, "consumerGroup topic queueId maxMsgNums invisibleTime pollTime initMode"},
 		{"Java 4.9", code.GetAllTopicConfig, ""},
 		{"Java 4.9", code.GetAllSubscriptionGroupConfig, ""},
 	} {

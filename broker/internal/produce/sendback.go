@@ -3,6 +3,7 @@ package produce
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -169,9 +170,10 @@ func (s *Service) appendCopy(term *journal.Term, d *message.Draft, done func(err
 	})))
 }
 
-// hasID reports whether id is the message's offset-based id, unique key or original id.
+// hasID reports whether id is the message's offset-based id, unique key or original id. Clients differ in the
+// address with which they begin the first, so only its log offset counts.
 func hasID(v *message.View, id string) bool {
-	if offsetID(v) == strings.ToUpper(id) {
+	if strings.HasSuffix(strings.ToUpper(id), fmt.Sprintf("%016X", v.PhyOffset())) {
 		return true
 	}
 	props := v.Properties()
