@@ -3,6 +3,7 @@ package remoting
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/flow"
@@ -188,44 +189,61 @@ func (c *Conn) endWaiting(n need, claim *flow.Claim) error {
 
 // reserveFrame obtains the room for the incomplete frame in c.in. A frame that is refused is
 // answered by its header, and the rest of it is dropped as it arrives.
-func (c *Conn) reserveFrame(r *Request) {
-	if c.room == nil || c.frameRoom > 0 || len(c.in) <= smallBytes {
-		return
+func (c *Conn) reserveFrame(r *Request) error {
+	if c.room == nil || len(c.in) <= smallBytes {
+		return nil
 	}
 	size := 4 + int(binary.BigEndian.Uint32(c.in))
 	headEnd := prefixBytes + int(binary.BigEndian.Uint32(c.in[4:])&maxHeadBytes)
-	if len(c.in) < headEnd && headEnd <= keepInput {
-		return // The header may show that the frame needs no room.
+	switch {
+	case len(c.in) < headEnd && headEnd <= keepInput:
+		return nil // The header may show that the frame needs no room.
+	case c.isOversized(size):
+		return c.skipOversized(r, size, headEnd)
+	case c.frameRoom > 0:
+		return nil
 	}
 	parsed := r.parse(c.in[4:], &c.known) == nil
-	if parsed && !r.IsResponse() {
-		if err := c.checkSize(r, size, size-headEnd); err != nil {
+	if parsed && !r.IsResponse() && c.checkSend != nil && rocketmq.IsSend(widenedCode(r)) {
+		if err := c.checkSend(&r.Command, size-headEnd); err != nil {
 			rc, remark := Verdict(err)
 			c.skipFrame(r, size, rc, remark)
-			return
+			return nil
 		}
 	}
 	refusable := func() bool { return parsed && r.wantsReply() }
 	if c.obtain(need{c.room, &c.inRoom, int64(size), &c.frameRoom}, r, refusable) == refused {
 		c.skipFrame(r, size, code.SystemBusy, errNoRoom.Error())
 	}
-}
-
-// checkSize returns the refusal of a request that is too large to be served, or nil.
-func (c *Conn) checkSize(r *Request, frameBytes, bodyBytes int) error {
-	if frameBytes > MaxFrame && frameBytes > c.maxFrameIn() {
-		return code.New(code.MessageIllegal, "the request has %d bytes, and the limit is %d (maxMessageSize raises it)",
-			frameBytes, c.maxFrameIn())
-	}
-	if c.checkSend != nil && rocketmq.IsSend(widenedCode(r)) {
-		return c.checkSend(&r.Command, bodyBytes)
-	}
 	return nil
 }
 
-// skipFrame refuses the incomplete frame of size bytes in c.in, whose header is r.
+// skipOversized is reserveFrame for a frame above the limit. At most its header gets room.
+func (c *Conn) skipOversized(r *Request, size, headEnd int) error {
+	if len(c.in) < headEnd {
+		if c.frameRoom == 0 {
+			c.obtain(need{c.room, &c.inRoom, int64(headEnd), &c.frameRoom}, r, func() bool { return false })
+		}
+		return nil
+	}
+	if err := r.parse(c.in[4:], &c.known); err != nil {
+		return err
+	}
+	c.skipFrame(r, size, code.MessageIllegal, c.describeOversized(size))
+	return nil
+}
+
+func (c *Conn) describeOversized(frameBytes int) string {
+	return fmt.Sprintf("the request has %d bytes, and the limit is %d (maxMessageSize raises it)",
+		frameBytes, c.maxFrameIn())
+}
+
+// skipFrame refuses the incomplete frame of size bytes in c.in, whose header is r. The call to which a
+// skipped reply belongs ends by its timeout.
 func (c *Conn) skipFrame(r *Request, size int, rc code.Response, remark string) {
-	c.refuse(r, rc, remark)
+	if !r.IsResponse() {
+		c.refuse(r, rc, remark)
+	}
 	c.skip = size - len(c.in)
 	c.in = c.in[:0]
 }

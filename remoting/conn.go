@@ -42,6 +42,10 @@ func (o *owner) maxFrameIn() int {
 	return min(max(o.maxFrame(), MaxFrame), LargestFrame)
 }
 
+func (o *owner) isOversized(frameBytes int) bool {
+	return frameBytes > MaxFrame && frameBytes > o.maxFrameIn()
+}
+
 // maxHeld bounds the held requests of a connection whose reader cannot stop.
 func (o *owner) maxHeld() int { return o.maxFrameIn() + 1<<20 }
 
@@ -429,30 +433,22 @@ func (c *Conn) frames(r *Request, p []byte, limit int64) (served bool, err error
 			c.partial.Store(c.active.Load())
 		}
 	}
-	if !held {
-		c.reserveFrame(r)
+	if held {
+		return served, nil
 	}
-	return served, nil
+	return served, c.reserveFrame(r)
 }
 
-// frameLength reads and checks the length word: the bytes that follow it.
+// frameLength reads and checks the length word: the bytes that follow it. A peer can be wrong about this
+// server's limit, and its connection may carry many clients. So a frame above maxFrameIn leaves the connection
+// open, and is refused alone.
 func (c *Conn) frameLength(p []byte) (int, error) {
 	n := int(int32(binary.BigEndian.Uint32(p)))
-	if n < 4 || n > MaxFrame-4 && n > c.maxFrameOpen()-4 {
+	if n < 4 || n > LargestFrame-4 {
 		return 0, fmt.Errorf("%w: length %d, and the limit is %d (maxMessageSize raises it)",
 			ErrFrame, n, c.maxFrameIn())
 	}
 	return n, nil
-}
-
-// maxFrameOpen returns the size of the largest frame that leaves the connection open. A member of the
-// cluster can be wrong about this server's limit, and its connection carries many clients. Its frames
-// above maxFrameIn are therefore refused one by one, in reserveFrame.
-func (c *Conn) maxFrameOpen() int {
-	if c.member.Load() {
-		return LargestFrame
-	}
-	return c.maxFrameIn()
 }
 
 // completeFrame adds to the incomplete frame what p has of it, serves it once it is whole, and returns the rest of p.
@@ -487,9 +483,12 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 	if err := r.parse(frame, &c.known); err != nil {
 		return err
 	}
-	if r.IsResponse() {
+	switch {
+	case r.IsResponse():
 		_ = panics.Contain(c.log, func() { c.onReply(r.Opaque, frame) }) // The call ends by its timeout.
-	} else {
+	case c.isOversized(4 + len(frame)):
+		c.refuse(r, code.MessageIllegal, c.describeOversized(4+len(frame)))
+	default:
 		switch c.admit(r, 4+len(frame), unserved) {
 		case waits:
 			return errWaits

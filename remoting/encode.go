@@ -116,7 +116,7 @@ func (c *Conn) maxFrameOut() int {
 }
 
 // LimitFrames tells the client the size of the largest frame that the server of a connection reads.
-// A larger request then fails with ErrTooLarge, where the server would close the connection. Every
+// A larger request then fails with ErrTooLarge, where Apache's server would close the connection. Every
 // server reads MaxFrame bytes, so only larger frames cause a call of limit. It must not use the
 // connection, apart from its Data. Call LimitFrames before the first request.
 func (cl *Client) LimitFrames(limit func(*Conn) int) { cl.peerMaxFrame = limit }

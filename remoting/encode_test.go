@@ -180,31 +180,55 @@ func TestAVersionBeyondSixteenBitsStaysRecent(t *testing.T) {
 }
 
 func TestAnOversizedFrameIsRefusedByItsHeader(t *testing.T) {
-	long := fields{"i": strings.Repeat("p", 4*smallBytes)}
+	const overLimit = "maxMessageSize raises it"
 	for name, c := range map[string]struct {
-		member    bool
-		code      code.Request
-		bodyBytes int
-		remark    string
+		code                 code.Request
+		headBytes, bodyBytes int
+		pieceBytes           int
+		needsRoom            bool
+		remark               string
 	}{
-		"a send above maxMessageSize":      {false, code.SendMessageV2, 1 << 20, "too large a send"},
-		"a member's frame above the limit": {true, code.EndTransaction, MaxFrame, "maxMessageSize raises it"},
+		"a send above maxMessageSize": {code.SendMessageV2, 4 * smallBytes, 1 << 20, 2 * smallBytes, false, "a send"},
+		"a frame above the limit":     {code.EndTransaction, 4 * smallBytes, MaxFrame, 2 * smallBytes, false, overLimit},
+		"one with a long header":      {code.EndTransaction, 2 * keepInput, MaxFrame, 2 * smallBytes, true, overLimit},
+		"one that arrives at once":    {code.EndTransaction, 1, MaxFrame, 2 * MaxFrame, false, overLimit},
 	} {
+		t.Run(name, func(t *testing.T) {
+			wire := newNarrow(math.MaxInt)
+			conn := connTo(handlerFunc(func(r *Request) { r.Reply(code.Success, "", nil, nil) }), wire)
+			conn.room = flow.NewRoom(conn.maxFrameIn, nil)
+			conn.checkSend = func(*Command, int) error { return code.New(code.MessageIllegal, "too large a send") }
+			h := fields{"i": strings.Repeat("p", c.headBytes)}
+			stream := AppendCommand(nil, &Command{Code: int32(c.code)}, h, make([]byte, c.bodyBytes))
+			var wantRoom, mostRoom int64
+			if c.needsRoom {
+				wantRoom = int64(len(stream) - c.bodyBytes)
+			}
+			stream = AppendCommand(stream, &Command{Code: int32(code.HeartBeat)}, nil, nil)
+			for piece := range slices.Chunk(stream, c.pieceBytes) {
+				check.NoError(t, conn.onData(bytes.Clone(piece)))
+				mostRoom = max(mostRoom, conn.frameRoom)
+			}
+			check.Equal(t, "the most room", mostRoom, wantRoom)
+			check.Equal(t, "the room at the end", conn.frameRoom, 0)
+			replies := parseAll(t, wire.got)
+			check.Equal(t, "replies", len(replies), 2)
+			check.Equal(t, "the refusal", code.Response(replies[0].Code), code.MessageIllegal)
+			check.Equal(t, string(replies[0].Remark), strings.Contains(string(replies[0].Remark), c.remark), true)
+			check.Equal(t, "the request behind it", code.Response(replies[1].Code), code.Success)
+		})
+	}
+}
+
+func TestAnOversizedFrameThatIsNoRequestGetsNoRoomAndNoAnswer(t *testing.T) {
+	reply := AppendCommand(nil, &Command{Flag: flagResponse}, nil, make([]byte, MaxFrame))[:2*smallBytes]
+	noise := slices.Concat(reply[:prefixBytes], make([]byte, 2*smallBytes))
+	for name, stream := range map[string][]byte{"noise": noise, "a reply": reply} {
 		wire := newNarrow(math.MaxInt)
-		conn := connTo(handlerFunc(func(r *Request) { r.Reply(code.Success, "", nil, nil) }), wire)
-		conn.member.Store(c.member)
+		conn := connTo(handlerFunc(func(*Request) { t.Error("it is served") }), wire)
 		conn.room = flow.NewRoom(conn.maxFrameIn, nil)
-		conn.checkSend = func(*Command, int) error { return code.New(code.MessageIllegal, "too large a send") }
-		stream := AppendCommand(nil, &Command{Code: int32(c.code)}, long, make([]byte, c.bodyBytes))
-		stream = AppendCommand(stream, &Command{Code: int32(code.HeartBeat)}, nil, nil)
-		for piece := range slices.Chunk(stream, 2*smallBytes) {
-			check.NoError(t, conn.onData(bytes.Clone(piece)))
-			check.Equal(t, "the room of "+name, conn.frameRoom, 0)
-		}
-		replies := parseAll(t, wire.got)
-		check.Equal(t, "replies", len(replies), 2)
-		check.Equal(t, name, code.Response(replies[0].Code), code.MessageIllegal)
-		check.Equal(t, string(replies[0].Remark), strings.Contains(string(replies[0].Remark), c.remark), true)
-		check.Equal(t, "the request behind "+name, code.Response(replies[1].Code), code.Success)
+		check.Equal(t, name+" ends the connection", conn.onData(stream) != nil, name == "noise")
+		check.Equal(t, "the room of "+name, conn.frameRoom, 0)
+		check.Equal(t, "the answer to "+name, len(wire.got), 0)
 	}
 }

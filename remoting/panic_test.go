@@ -50,7 +50,7 @@ func TestAPanicInTheFramingEndsOnlyItsConnection(t *testing.T) {
 	c := connTo(refuser{}, newNarrow(math.MaxInt))
 	c.log = zap.NewNop()
 	c.maxFrame = func() int { panic("in the framing") }
-	check.Equal(t, "error", fmt.Sprint(c.onData([]byte{2, 0, 0, 0})), "internal error: in the framing")
+	check.Equal(t, "error", fmt.Sprint(c.onData([]byte{0x7F, 0, 0, 0})), "internal error: in the framing")
 }
 
 func TestAPanicAfterABurstEndsItsConnectionInOrder(t *testing.T) {

@@ -215,7 +215,7 @@ func TestGarbageClosesTheConnection(t *testing.T) {
 		for name, garbage := range map[string][]byte{
 			"negative length":  {0xFF, 0xFF, 0xFF, 0xFF, 0, 0, 0, 0},
 			"length 3":         {0, 0, 0, 3, 0, 0, 0},
-			"too long":         {0x01, 0, 0, 0, 0, 0, 0, 0},
+			"too long":         {0x09, 0, 0, 0, 0, 0, 0, 0},
 			"header too long":  {0, 0, 0, 8, 0, 0, 0, 5, 0, 0, 0, 0},
 			"serialize type 2": {0, 0, 0, 8, 2, 0, 0, 4, 0, 0, 0, 0},
 			"not JSON":         {0, 0, 0, 8, 0, 0, 0, 4, 'a', 'b', 'c', 'd'},

@@ -65,7 +65,8 @@ func NewForwardLane(c *conf.Broker) *remoting.Lane {
 	return l
 }
 
-// LimitFrames keeps a client from sending a frame that other brokers would refuse. They have the same limit.
+// LimitFrames keeps a client from sending a frame that this broker would refuse. A broker with a lower
+// limit refuses that request alone.
 func LimitFrames(client *remoting.Client, config func() *conf.Broker) {
 	client.LimitFrames(func(*remoting.Conn) int { return config().MaxFrame() })
 }

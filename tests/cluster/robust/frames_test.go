@@ -30,7 +30,7 @@ func malformed() map[string][]byte {
 		"length -1":               be32(0xFFFFFFFF, 0),
 		"the smallest length":     be32(0x80000000, 0),
 		"the largest length":      be32(0x7FFFFFFF, 0),
-		"a frame over the limit":  be32(remoting.MaxFrame-3, 10),
+		"a frame over the limit":  be32(remoting.LargestFrame-3, 10),
 		"header over the frame":   append(be32(20, 17), make([]byte, 16)...),
 		"header of 16 MiB - 1":    append(be32(20, 0x00FFFFFF), make([]byte, 16)...),
 		"serialize type 2":        append(be32(20, 2<<24|16), make([]byte, 16)...),

@@ -42,7 +42,9 @@ func TestBodySizes(t *testing.T) {
 		t.Errorf("a frame of exactly 16 MiB was answered %d %q", cmd.Code, cmd.Remark)
 	}
 	p.write(request(header.Binary, int32(code.SendMessage), 7, sendHeader(victim, 0, ""), make([]byte, remoting.MaxFrame-head+1)))
-	p.mustClose("a frame of 16 MiB and a byte")
+	if cmd := p.mustReply(); !strings.Contains(string(cmd.Remark), "the limit is 16777216") {
+		t.Errorf("a frame of 16 MiB and a byte was answered %d %q", cmd.Code, cmd.Remark)
+	}
 	c.checkAll()
 }
 
