@@ -3,6 +3,9 @@ package proxy_test
 import (
 	"fmt"
 	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/castor-mq/castor/app/server/dev"
@@ -90,4 +93,29 @@ func TestAccessOfBrokersHoldsBehindAProxyWithFewerChecks(t *testing.T) {
 			c.contains(fmt.Sprint(c.sendTo(addr, wrong)), "check signature failed")
 		})
 	}
+}
+
+func TestAProxyWithoutCredentialsDoesNotLendItsAddress(t *testing.T) {
+	t.Parallel()
+	const inside, outside = "127.0.0.2:1", "192.0.2.7:1"
+	files := aclFile(t)
+	path := filepath.Join(files["rocketmqHome"], "acl.yml")
+	text := append(check.Must(os.ReadFile(path)), "globalWhiteRemoteAddresses: [127.0.0.*]\n"...)
+	check.NoError(t, os.WriteFile(path, text, 0o600))
+	c := start(t, startCluster(t, 1, files), keys{"trustedProxyAddresses": "127.0.0.1"})
+
+	c.dialAs(inside)
+	c.expect(mqv2.Code_OK, c.sending("text", &system{}))
+	c.dialAs(outside)
+	c.expect(mqv2.Code_FORBIDDEN, c.sending("text", &system{}))
+
+	sendFrom := func(source string) error {
+		tool := remoting.NewClient(nil, nil)
+		defer tool.Close()
+		tool.Represent(remoting.Origin{Addr: netip.MustParseAddrPort(source), Version: code.Current})
+		h := &header.SendMessageRequest{ProducerGroup: "p", Topic: c.name.Name, DefaultTopic: "TBW102"}
+		return check.Must(tool.Call(c.ctx, c.server.Addr().String(), code.SendMessage, h, []byte("text"))).Err()
+	}
+	check.NoError(t, sendFrom(inside))
+	c.contains(fmt.Sprint(sendFrom(outside)), "cannot be null")
 }

@@ -150,6 +150,9 @@ func (c *Checker) Enabled() bool {
 // Authenticates reports whether signatures are required.
 func (c *Checker) Authenticates() bool { return c.needs.Load().authentication.enabled && !c.LogsOnly() }
 
+// Authorizes reports whether requests that no rule allows are refused.
+func (c *Checker) Authorizes() bool { return c.needs.Load().authorization.enabled && !c.LogsOnly() }
+
 // WatchFiles reloads the RocketMQ 4 files until ctx ends, and calls changed after each change.
 func (c *Checker) WatchFiles(ctx context.Context, changed func()) {
 	if c.Files == nil {
@@ -175,10 +178,19 @@ type Caller struct {
 	// Whitelisted is set if the source is in globalWhiteRemoteAddresses.
 	Whitelisted bool
 
-	// origin is the address that the request states in rocketmq.OriginField, and otherwise invalid. No
-	// server has seen that address, so the caller has only the rights that it has at Source too.
+	// origin is the address that the request states in rocketmq.OriginField or HopOriginField, and otherwise
+	// invalid. No member has seen that address, so the caller has only the rights that it has at Source too.
 	origin    netip.Addr
 	operation operation
+}
+
+// addOrigin takes note of a stated address. With a malformed one, or with two, the request may come from anywhere.
+func (c *Caller) addOrigin(text string) {
+	origin, err := netip.ParseAddr(text)
+	if err != nil || c.origin.IsValid() {
+		c.Source = netip.Addr{}
+	}
+	c.origin = origin
 }
 
 // IsSuper reports whether a super user signed the request.
@@ -238,11 +250,9 @@ func (c *Checker) User(name string) (*User, error) {
 // Authenticate checks the signature of a remoting request.
 func (c *Checker) Authenticate(cmd *remoting.Command, source netip.Addr) (Caller, error) {
 	claim := Caller{Source: source, operation: operation{code: code.Request(cmd.Code)}}
-	if text, stated := cmd.Ext(rocketmq.OriginField); stated {
-		origin, err := netip.ParseAddr(text)
-		claim.origin = origin
-		if err != nil {
-			claim.Source = netip.Addr{} // The request may come from anywhere.
+	for _, field := range [...]string{rocketmq.OriginField, rocketmq.HopOriginField} {
+		if text, stated := cmd.Ext(field); stated {
+			claim.addOrigin(text)
 		}
 	}
 	signed := func(s *Secret) bool { return s.Signed(cmd) }

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -297,8 +298,24 @@ func TestAStatedOriginOnlyTakesRightsAway(t *testing.T) {
 		{"nobody", "pw", "D", whiteForAll.String(), outside, false},
 		{"nobody", "pw", "D", outside, whiteForAll.String(), false},
 	} {
-		h := Credentials{c.user, c.password}.Sign(plus(nil, rocketmq.OriginField, c.origin), nil)
-		caller, err := f.Authenticate(received(t, h, ""), netip.MustParseAddr(c.source))
-		check.Equal(t, fmt.Sprint(c), err == nil && f.Allows(&caller, Topic(c.topic), Pub), c.allowed)
+		sign := Credentials{c.user, c.password}.Sign
+		for from, h := range map[string]header.Appender{
+			"a console": sign(plus(nil, rocketmq.OriginField, c.origin), nil),
+			"a proxy":   plus(sign(nil, nil), rocketmq.HopOriginField, c.origin),
+		} {
+			caller, err := f.Authenticate(received(t, h, ""), netip.MustParseAddr(c.source))
+			check.Equal(t, fmt.Sprint(from, c), err == nil && f.Allows(&caller, Topic(c.topic), Pub), c.allowed)
+		}
+	}
+}
+
+func TestOneStatedOriginDoesNotHideAnother(t *testing.T) {
+	const inside, outside = "10.0.0.1", "192.0.2.1"
+	f := newFixture(t, conf.Auth{AuthenticationEnabled: true, AuthorizationEnabled: true})
+	for console, proxy := range map[string]string{inside: outside, outside: inside} {
+		h := Credentials{"app", "pw"}.Sign(plus(nil, rocketmq.OriginField, console), nil)
+		cmd := received(t, plus(h, rocketmq.HopOriginField, proxy), "")
+		caller := check.Must(f.Authenticate(cmd, netip.MustParseAddr(inside)))
+		check.Equal(t, "allowed with the browser at "+console, f.Allows(&caller, Topic("N"), Pub), false)
 	}
 }

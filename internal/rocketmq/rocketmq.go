@@ -17,6 +17,8 @@ const (
 	HopField = "castorHop"
 	// UserField names the client's user in a request that a proxy has signed with its own.
 	UserField = HopField + "User"
+	// HopOriginField is OriginField for the client of a proxy that is no member, and has not judged the request.
+	HopOriginField = HopField + "Origin"
 	// DeadlineField holds the time on the receiver's clock after which it must not begin the request.
 	DeadlineField = HopField + "Deadline"
 	// EpochField holds the last master epoch in which the request may be served.

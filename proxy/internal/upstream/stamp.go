@@ -69,6 +69,8 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, e
 	}
 	if c.cfg.TLS.IsMember() || to.conn.IsMember() {
 		marked.addr = req.Caller.Addr.String()
+	} else if !access.Authorizes() {
+		marked.origin = req.Caller.Addr.Addr().String()
 	}
 	return req.Doubt.Mark(marked), req.Body, nil
 }
@@ -170,6 +172,8 @@ type forwardedHeader struct {
 	inner header.Appender // It may be nil.
 	addr  string          // It is the client's address, or empty if the proxy is no member.
 	user  string          // It is the client's user if another one has signed, and otherwise empty.
+	// origin is the client's IP address if the proxy is no member and enforces no rules, and otherwise empty.
+	origin string
 }
 
 // AppendFields implements header.Appender.
@@ -179,6 +183,9 @@ func (f forwardedHeader) AppendFields(w *header.Writer) {
 	}
 	if f.addr != "" {
 		w.String(rocketmq.HopField, f.addr)
+	}
+	if f.origin != "" {
+		w.String(rocketmq.HopOriginField, f.origin)
 	}
 	if f.user != "" {
 		w.String(rocketmq.UserField, f.user)
