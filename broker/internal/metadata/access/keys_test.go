@@ -2,9 +2,12 @@ package access
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -92,4 +95,41 @@ func TestEncryptionBeginsWhenTheUpgradeIsFinished(t *testing.T) {
 	check.Equal(t, "pause", check.Must(f.storeUsers(f.Term)), journal.Idle)
 	check.Equal(t, "password in clear", f.storesInClear("-pw"), false)
 	f.expectUsers("app:app-pw new:new-pw")
+}
+
+func TestWaitingForAnUpgradeCostsNothingForEachUser(t *testing.T) {
+	checksWith := func(users int) (checks int) {
+		var snapshot []byte
+		for i := range users {
+			snapshot = fmt.Appendf(snapshot, `{"op":"create","username":"u%d","password":"pw"}`+"\n", i)
+		}
+		f := withKeys(t, oldKey, snapshot)
+		f.level = func() format.Level {
+			checks++ // A walk through all users follows.
+			return format.Level7
+		}
+		f.promote()
+		return checks
+	}
+	check.Equal(t, "checks with many users", checksWith(50), checksWith(1))
+}
+
+func TestNewsOfAUserWaitForAMissingKey(t *testing.T) {
+	f := master(t, conf.Auth{AuthKeyPath: keyPath}, nil)
+	news := func() []definition.News {
+		family := check.Must(f.Definitions.Begin(f.Term)).Family(definition.User, "app")
+		family.Write(definition.Head, encode(userDefinition{UserType: "Normal"}), definition.Stamp{Ms: 1, Writer: "b"})
+		head := []definition.Entry{family.Get(definition.Head)}
+		return []definition.News{{ID: userID("app")[0], Entries: head, Password: "app-pw"}}
+	}
+	err := f.Adopt(f.Term, news())
+	expectError(t, err, "authKeyPath is missing")
+	check.Equal(t, "malformed", errors.Is(err, definition.ErrMalformed), false)
+	check.Equal(t, "it concerns one name", definition.ConcernsOneName(err), true)
+
+	check.NoError(t, f.FS.MkdirAll("/home"))
+	check.NoError(t, f.FS.WriteFileAtomic(keyPath, []byte(oldKey)))
+	check.NoError(t, f.loadKeys())
+	check.NoError(t, f.Adopt(f.Term, news()))
+	f.expectUsers("app:app-pw")
 }

@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,21 +22,33 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// storeUsers stores the configured users, and encrypts all passwords with the first key.
+// storeUsers stores the configured users, and encrypts all passwords with the first key. It is repeated
+// while that has to wait, and then looks at no stored user.
 func (s *Service) storeUsers(t *journal.Term) (pause time.Duration, _ error) {
-	pause = journal.Idle
-	if s.lacksKey() || s.postponesEncryption() {
-		pause = retryInterval
-	}
-	for _, u := range s.Users() {
-		err := s.write(t, userID(u.Name), func(b *batch) error {
-			return s.put(b, nil, slices.Concat(s.planSeed(u.Name), s.planReseal(u.Name))...)
-		})
-		if err != nil {
-			return retryInterval, fmt.Errorf("store the user %q: %w", u.Name, err)
+	mustWait := s.lacksKey() || s.postponesEncryption()
+	for _, name := range slices.Sorted(maps.Keys(s.configured)) {
+		if err := s.store(t, name, s.planSeed); err != nil {
+			return retryInterval, err
 		}
 	}
-	return pause, nil
+	if mustWait {
+		return retryInterval, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.deps.State.all())) {
+		if err := s.store(t, name, s.planReseal); err != nil {
+			return retryInterval, err
+		}
+	}
+	return journal.Idle, nil
+}
+
+// store writes the changes that plan returns for a user, if there are any.
+func (s *Service) store(t *journal.Term, name string, plan func(name string) []change) error {
+	err := s.write(t, userID(name), func(b *batch) error { return s.put(b, nil, plan(name)...) })
+	if err != nil {
+		return fmt.Errorf("store the user %q: %w", name, err)
+	}
+	return nil
 }
 
 // planSeed creates a configured user that was never stored.
@@ -51,9 +64,6 @@ func (s *Service) planReseal(name string) []change {
 	e, _ := s.deps.State.get(name)
 	keys := s.deps.State.keyring()
 	if len(keys) == 0 || e.user == nil || e.user.Secret == nil || keys[:1].open(name, e.sealed) != "" {
-		return nil
-	}
-	if s.postponesEncryption() {
 		return nil
 	}
 	return []change{{Op: opUpdate, UserInfo: body.UserInfo{Username: name, Password: e.user.Secret.Reveal()}}}

@@ -4,8 +4,9 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 )
 
-// Server returns the user by which this broker shows that it belongs to its cluster, or none. It is the one
-// as which the broker signs. If its files name none, any super user of its log will do.
+// Server returns the user as which this broker signs, and by which it shows that it belongs to its cluster, or
+// none. Java's replicas follow their master without inner credentials, so a broker that has none uses the initial
+// user or an account of the ACL files. If its files name none, any super user of its log will do.
 func (s *Service) Server() auth.Credentials {
 	if s.inner.AccessKey != "" || !s.Enabled() {
 		return s.inner
@@ -19,14 +20,7 @@ func (s *Service) Server() auth.Credentials {
 	if u := s.Files.Server(); u != nil {
 		return u.Credentials()
 	}
-	var first auth.Credentials
-	for name, e := range s.deps.State.all() {
-		comesFirst := first.AccessKey == "" || name < first.AccessKey
-		if comesFirst && isUsableSuper(e.user) {
-			first = e.user.Credentials()
-		}
-	}
-	return first
+	return s.deps.State.firstSuperUser()
 }
 
 func isUsableSuper(u *auth.User) bool { return u != nil && u.Super && !u.Disabled && u.Secret != nil }

@@ -162,18 +162,9 @@ func (s *Service) Users() []*auth.User {
 	return slices.SortedFunc(maps.Values(users), func(a, b *auth.User) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// Sign signs the broker's own requests. Java's replicas follow their master without inner
-// credentials, so a broker that has none uses the initial user or an account of the ACL files.
+// Sign signs the broker's own requests as the user of Server.
 func (s *Service) Sign(h header.Appender, payload []byte) header.Appender {
-	c := s.inner
-	if c.AccessKey == "" && s.Enabled() {
-		if u := s.lookup(s.initial.AccessKey); u != nil && u.Super && !u.Disabled {
-			c = u.Credentials()
-		} else if u := s.Files.Server(); u != nil {
-			c = u.Credentials()
-		}
-	}
-	return c.Sign(h, payload)
+	return s.Server().Sign(h, payload)
 }
 
 // IsInner reports whether a user is that of innerClientAuthenticationCredentials.

@@ -155,6 +155,25 @@ func TestOwnRequestsAreSigned(t *testing.T) {
 	}
 }
 
+func TestABrokerWhoseFilesNameNoUserSignsAsASuperUserOfItsLog(t *testing.T) {
+	f := master(t, conf.Auth{AuthenticationEnabled: true}, nil)
+	signer := func() string {
+		var cmd remoting.Command
+		check.NoError(t, cmd.Parse(remoting.AppendCommand(nil, &cmd, f.Sign(nil, nil), nil)[4:]))
+		caller, _ := f.Authenticate(&cmd, remote)
+		check.Equal(t, "the user that the broker proves", f.Server().AccessKey, caller.Identity())
+		return caller.Identity()
+	}
+	f.create("app", "")
+	check.Equal(t, "signer without a super user", signer(), "")
+	f.create("second", "Super")
+	check.Equal(t, "signer", signer(), "second")
+	f.create("first", "Super")
+	check.Equal(t, "signer of two", signer(), "first")
+	check.NoError(t, f.DeleteUser(superUser, "first"))
+	check.Equal(t, "signer after a deletion", signer(), "second")
+}
+
 func TestRunWarnsAtTheStart(t *testing.T) {
 	files := map[string]string{aclPath: "accounts: [{accessKey: filed, secretKey: '12345678'}]"}
 	sample := `{"username":"root","password":"12345678"}`

@@ -219,23 +219,25 @@ func isOlderSuper(f *definition.Family) bool {
 	return f.Get(olderSuper).Exists() && f.Get(definition.Head).Generation == 0
 }
 
-// Adopt merges the news of other broker groups about users or quotas, and applies them. An error that
-// wraps definition.ErrMalformed concerns only the name that it mentions.
+// Adopt merges the news of other broker groups about users or quotas, and applies them. An error for
+// which definition.ConcernsOneName holds has kept no other name from being adopted.
 func (s *Service) Adopt(term *journal.Term, news []definition.News) error {
 	var subjects []definition.ID
 	for _, n := range news {
 		subjects = append(subjects, n.ID)
 	}
-	var malformed error
+	var skipped error
 	err := s.write(term, subjects, func(b *batch) error {
 		for _, n := range news {
 			f := b.Family(n.Kind, n.Name)
 			changes, err := s.planNews(f, n)
+			reason := definition.ErrMalformed
 			if err == nil {
+				reason = definition.ErrPostponed // It fails only for lack of the key.
 				err = s.put(b, f, changes...)
 			}
-			if err != nil && malformed == nil {
-				malformed = fmt.Errorf("%w (%.255q): %w", definition.ErrMalformed, n.Name, err)
+			if err != nil && skipped == nil {
+				skipped = fmt.Errorf("%w (%.255q): %w", reason, n.Name, err)
 			}
 		}
 		return nil
@@ -244,7 +246,7 @@ func (s *Service) Adopt(term *journal.Term, news []definition.News) error {
 	if err != nil {
 		return err
 	}
-	return malformed
+	return skipped
 }
 
 func (s *Service) planNews(f *definition.Family, n definition.News) ([]change, error) {

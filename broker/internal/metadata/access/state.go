@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/auth"
@@ -106,6 +107,8 @@ type State struct {
 	mu      sync.RWMutex
 	keys    keyring // Without keys, sealed passwords are only kept.
 	entries map[string]entry
+	// firstSuper is the result of firstSuperUser, or nil after a change. It is set only under mu.
+	firstSuper atomic.Pointer[auth.Credentials]
 }
 
 // NewState returns a state without users.
@@ -244,7 +247,26 @@ func (s *State) Decode(data []byte) error {
 	return nil
 }
 
+// firstSuperUser returns the usable super user with the lowest name, or none. Only the first call after a
+// change walks through the users.
+func (s *State) firstSuperUser() (first auth.Credentials) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if known := s.firstSuper.Load(); known != nil {
+		return *known
+	}
+	for name, e := range s.entries {
+		comesFirst := first.AccessKey == "" || name < first.AccessKey
+		if comesFirst && isUsableSuper(e.user) {
+			first = e.user.Credentials()
+		}
+	}
+	s.firstSuper.Store(new(first))
+	return first
+}
+
 func (s *State) signal() {
+	s.firstSuper.Store(nil)
 	s.changed.Send()
 }
 

@@ -47,6 +47,14 @@ type News struct {
 	Password string
 }
 
+// ErrPostponed is wrapped by the errors about valid news that cannot be stored yet.
+var ErrPostponed = errors.New("a definition from another broker group has to wait")
+
+// ConcernsOneName reports whether the news of other names can be adopted despite an error.
+func ConcernsOneName(err error) bool {
+	return errors.Is(err, ErrMalformed) || errors.Is(err, ErrPostponed)
+}
+
 // Batch collects changes of the state together with their entries.
 //
 // From Begin to Commit the caller keeps others from changing the names that the batch concerns.

@@ -240,7 +240,7 @@ func (s *Service) adopt(term *journal.Term, from string, news []definition.News)
 			default:
 				err = s.adoptMembers(term, batch)
 			}
-			if err != nil && !errors.Is(err, definition.ErrMalformed) {
+			if err != nil && !definition.ConcernsOneName(err) {
 				return err
 			}
 			failure = errors.Join(failure, err)

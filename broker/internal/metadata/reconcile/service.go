@@ -44,8 +44,8 @@ const (
 
 // Access holds users, rules and quotas.
 type Access interface {
-	// Adopt merges entries and applies them. An error that wraps definition.ErrMalformed concerns only
-	// the names that it mentions.
+	// Adopt merges entries and applies them. An error for which definition.ConcernsOneName holds
+	// concerns only the names that it mentions.
 	Adopt(*journal.Term, []definition.News) error
 	// Foresee applies news in memory, on a replica that cannot adopt them.
 	Foresee([]definition.News)
