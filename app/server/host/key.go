@@ -2,6 +2,7 @@ package host
 
 import (
 	"crypto/hkdf"
+	"crypto/pbkdf2"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -17,6 +18,12 @@ import (
 // KeyFile is the name of the file with the key that encrypts passwords.
 const KeyFile = "auth.key"
 
+const (
+	keyPurpose = "castor password key"
+	// passwordRounds makes it slow to guess, with a backup, the password from which a key follows.
+	passwordRounds = 600_000
+)
+
 // DeriveKey returns the key file of a cluster that was set up without one. It follows from the first
 // secret in a file that all hosts have, so they agree on it without an exchange.
 func DeriveKey(secrets []byte) ([]byte, error) {
@@ -26,7 +33,7 @@ func DeriveKey(secrets []byte) ([]byte, error) {
 	}
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			key, err := hkdf.Key(sha256.New, []byte(line), nil, "castor password key", sha256.Size)
+			key, err := hkdf.Key(sha256.New, []byte(line), nil, keyPurpose, sha256.Size)
 			return fmt.Appendf(nil, "%x\n", key), err
 		}
 	}
@@ -41,28 +48,31 @@ func (f *File) provideKey(broker *conf.Broker) error {
 	if stored, _ := os.ReadFile(f.keyPath()); len(stored) > 0 || broker.AuthKeyPath != "" {
 		return nil
 	}
-	source, err := f.keySource(broker)
-	if err != nil || len(source) == 0 {
-		return err
-	}
-	key, err := DeriveKey(source)
-	if err != nil {
+	key, err := f.firstKey(broker)
+	if err != nil || len(key) == 0 {
 		return err
 	}
 	return WritePrivate(f.keyPath(), key)
 }
 
-// keySource returns nothing for an operator's own files. Their hosts may get users and a secret one
+// firstKey returns nothing for an operator's own files. Their hosts may get users and a secret one
 // at a time, and a host without the key would refuse every user.
-func (f *File) keySource(broker *conf.Broker) ([]byte, error) {
+func (f *File) firstKey(broker *conf.Broker) ([]byte, error) {
 	isFromInit := f.value(Broker, "clusterSecretFile", "") == "cluster.secret" &&
 		f.value(Broker, "innerClientAuthenticationCredentials", "") == "file:inner.json"
 	if isFromInit {
-		return os.ReadFile(broker.ClusterSecretFile)
+		secrets, err := os.ReadFile(broker.ClusterSecretFile)
+		if err != nil || len(secrets) == 0 {
+			return nil, err
+		}
+		return DeriveKey(secrets)
 	}
 	inner, err := auth.ParseCredentials(broker.InnerClientAuthenticationCredentials)
 	if isContainer := f.clientHost != ""; err != nil || !isContainer || inner.SecretKey == "" {
 		return nil, err
 	}
-	return fmt.Appendf(nil, "%x", inner.SecretKey), nil
+	// The salt is not random, so that a new volume gets the key of the old one's backups.
+	salt := []byte(keyPurpose + " " + inner.AccessKey)
+	key, err := pbkdf2.Key(sha256.New, inner.SecretKey, salt, passwordRounds, sha256.Size)
+	return fmt.Appendf(nil, "%x\n", key), err
 }

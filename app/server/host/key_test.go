@@ -53,6 +53,6 @@ func TestAContainerWithUsersGetsAKey(t *testing.T) {
 	}
 	const inner = `{"accessKey":"a","secretKey":"#b"}`
 	check.Equal(t, "key without users", start(""), "")
-	check.Equal(t, "length of the key", len(start(inner)), 65)
-	check.Equal(t, "key on a new volume", start(inner), start(inner))
+	// Stored passwords depend on this value, which is PBKDF2 with HMAC-SHA256 and 600,000 rounds.
+	check.Equal(t, "key", start(inner), "f57b7c28e1259d36cffb4382f8c71e149609d7050fe29a6bd11e2407c28ab40e\n")
 }
