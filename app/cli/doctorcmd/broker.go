@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/conf"
 	remote "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/format"
 )
 
 // examineBroker asks a running broker, and the name servers that it names, for what an operator would look at first.
@@ -53,7 +54,7 @@ func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 		}
 		problems = append(problems, examineListeners(ctx, tool, ns, config["brokerName"])...)
 	}
-	d.addOpen(clusterExposures(ctx, admin, config)...)
+	d.addOpen(clusterExposures(ctx, admin, config, format.Level(s.FormatLevel.V))...)
 	problems = append(problems, examineCluster(statusCtx, tool.Config, advertisedAddr(addr, config), config, d)...)
 	sort.Strings(problems)
 	return d.verdict(problems)

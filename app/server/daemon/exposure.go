@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth/membership"
+	"github.com/castor-mq/castor/internal/format"
 )
 
 // exposures lists the access that the components of a process leave open.
@@ -15,7 +16,7 @@ func exposures(components ...conf.Component) (open []string) {
 		for _, p := range properties {
 			config[p.Key] = p.Value
 		}
-		for _, text := range membership.Exposures(config) {
+		for _, text := range membership.Exposures(config, format.Current) { // Only the doctor knows the level.
 			if !slices.Contains(open, text) {
 				open = append(open, text)
 			}

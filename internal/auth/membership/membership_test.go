@@ -2,9 +2,11 @@ package membership
 
 import (
 	"encoding/hex"
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -59,14 +61,31 @@ func TestExposures(t *testing.T) {
 			"tls.server.mode": "enforcing",
 		}
 		config[key] = value
-		if open := Exposures(config); len(open) != 1 || !strings.Contains(open[0], key) {
+		if open := Exposures(config, format.Current); len(open) != 1 || !strings.Contains(open[0], key) {
 			t.Errorf("%s=%s: %q", key, value, open)
 		}
 	}
-	for users, want := range map[string]bool{"true": false, "false": true} {
-		open := strings.Join(Exposures(map[string]string{"aclEnable": users}), "; ")
-		if strings.Contains(open, "clusterSecretFile") != want {
-			t.Errorf("aclEnable=%s without a secret: %s", users, open)
-		}
+}
+
+func TestUsersStandInForASecretOnlyIfTheBrokerRefusesStrangers(t *testing.T) {
+	for _, c := range []struct {
+		key, value string
+		level      format.Level
+		remedy     string
+	}{
+		{"aclEnable", "true", format.Level8, ""},
+		{"aclEnable", "false", format.Level8, "set clusterSecretFile"},
+		{"authLogOnly", "true", format.Level8, "set clusterSecretFile"},
+		{"clusterAuthMode", "permissive", format.Level8, "set clusterAuthMode=enforcing"},
+		{"enableJavaReplication", "true", format.Level8, "remove enableJavaReplication"},
+		{"aclEnable", "true", format.Level7, "run castor upgrade finish"},
+		{"clusterSecretFile", "file", format.Level7, ""},
+	} {
+		config := map[string]string{"aclEnable": "true"}
+		config[c.key] = c.value
+		open := strings.Join(Exposures(config, c.level), "; ")
+		_, rest, _ := strings.Cut(open, "anyone can act as a server of this cluster (")
+		remedy, _, _ := strings.Cut(rest, ")")
+		check.Equal(t, fmt.Sprint(c), remedy, c.remedy)
 	}
 }
