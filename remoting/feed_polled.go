@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"errors"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -108,11 +107,10 @@ func (f *polledFeed) readUntilJoined() (joined bool) {
 		return joined
 	}
 	// A wait in a system call would keep a processor from the clients for up to 10 ms, so the runtime waits.
-	fd, err := unix.FcntlInt(uintptr(f.fd), unix.F_DUPFD_CLOEXEC, 0)
+	file, err := duplicateDescriptor(uintptr(f.fd))
 	if err != nil {
 		return false // The peer connects again.
 	}
-	file := os.NewFile(uintptr(fd), "feed")
 	defer func() { _ = file.Close() }()
 	if raw, err := file.SyscallConn(); err == nil {
 		_ = raw.Read(step) // An error ends the stream too.

@@ -174,10 +174,9 @@ func (c *Conn) detach() (*net.TCPConn, error) {
 // duplicate returns another descriptor of an unencrypted connection's socket.
 func (c *Conn) duplicate() (*os.File, error) { return duplicateSocket(c.tr) }
 
-func duplicateSocket(t transport) (*os.File, error) {
-	fd := -1
-	err := errNotMovable
-	dup := func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }
+func duplicateSocket(t transport) (socket *os.File, err error) {
+	err = errNotMovable
+	dup := func(fd uintptr) { socket, err = duplicateDescriptor(fd) }
 	switch tr := t.(type) {
 	case *polled:
 		tr.gate.RLock()
@@ -190,10 +189,16 @@ func duplicateSocket(t transport) (*os.File, error) {
 			_ = tr.raw.Control(dup) // On failure err stays set.
 		}
 	}
+	return socket, err
+}
+
+// duplicateDescriptor returns another descriptor of a socket, which the caller keeps open meanwhile.
+func duplicateDescriptor(fd uintptr) (*os.File, error) {
+	duplicate, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
-	return os.NewFile(uintptr(fd), "connection"), nil
+	return os.NewFile(uintptr(duplicate), "connection"), nil
 }
 
 // duplicateUnderTLS returns another descriptor of an encrypted connection's socket.
