@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
@@ -79,6 +80,12 @@ func (c *Client) Masters(ctx context.Context) (map[string]string, error) {
 // Members returns the addresses, by broker id, that any name server lists for a group. It asks all
 // at once, and fails if none answers.
 func (c *Client) Members(ctx context.Context, cluster, name string) (map[int64]string, error) {
+	all, _, err := c.MembersAndReach(ctx, cluster, name)
+	return all, err
+}
+
+// MembersAndReach is Members, and also counts the name servers that have answered or whose port is closed.
+func (c *Client) MembersAndReach(ctx context.Context, cluster, name string) (_ map[int64]string, reached int, _ error) {
 	h := &header.GetBrokerMemberGroupRequest{ClusterName: cluster, BrokerName: name}
 	req := Request{Code: code.GetBrokerMemberGroup, Header: h}
 	answers := make([]*body.GetBrokerMemberGroupResponseBody, len(c.NameServers))
@@ -88,13 +95,16 @@ func (c *Client) Members(ctx context.Context, cluster, name string) (map[int64]s
 	})
 	all := map[int64]string{}
 	err := errors.Join(errors.New("no name server of namesrvAddr answers"), errors.Join(errs...))
-	for _, answer := range answers {
+	for i, answer := range answers {
 		if answer != nil && answer.BrokerMemberGroup != nil {
 			maps.Copy(all, answer.BrokerMemberGroup.BrokerAddrs)
 			err = nil
 		}
+		if errs[i] == nil || errors.Is(errs[i], syscall.ECONNREFUSED) {
+			reached++
+		}
 	}
-	return all, err
+	return all, reached, err
 }
 
 // Route returns the route of a topic.

@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -107,6 +108,35 @@ func TestGroupWithoutAMasterKeepsItsUsers(t *testing.T) {
 				r.Crash(append(r.Quorum, r.master)...)
 				time.Sleep(40 * time.Second)
 				check.Equal(t, "a read", r.read("stayer"), code.Success)
+			})
+		})
+	}
+}
+
+func TestFixedSlaveBelievesOnlyHalfOfTheNameServersOrMore(t *testing.T) {
+	for name, c := range map[string]struct {
+		others []string // The further name servers. Those on 127.0.0.2 are lost with the master.
+		want   code.Response
+	}{
+		"it reaches one of two":   {[]string{"127.0.0.2:1"}, code.Success},
+		"it reaches one of three": {[]string{"127.0.0.2:1", "127.0.0.2:2"}, code.ServiceNotAvailable},
+		"two of three are down":   {[]string{"127.0.0.1:1", "127.0.0.1:2"}, code.Success},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				r := startReaders(t, 0, nil)
+				list := strings.Join(append(c.others, r.Names), ";")
+				r.Crash(r.follower)
+				r.follower.Conf["namesrvAddr"] = list
+				r.Restart(r.follower)
+				time.Sleep(10 * time.Second)
+				master := netip.MustParseAddr(hostOf(r.master))
+				for _, other := range []string{r.follower.Addr, r.Names} {
+					simnet.Of(t).Cut(master, netip.MustParseAddrPort(other).Addr())
+					simnet.Of(t).Cut(netip.MustParseAddrPort(other).Addr(), master)
+				}
+				time.Sleep(3 * time.Minute) // The name server drops the master.
+				check.Equal(t, "a read", r.read("stayer"), c.want)
 			})
 		})
 	}

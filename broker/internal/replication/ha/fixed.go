@@ -50,6 +50,9 @@ func (l *roles) baseNodeConfig() replica.Config {
 // if no name server answers.
 func (l *roles) members(ctx context.Context) (map[int64]string, error) {
 	keys := l.cfg.Conf()
-	client := cluster.Via(l.cfg.Client, queryTimeout, cluster.SplitAddrs(keys.NamesrvAddr)...)
-	return client.Members(ctx, keys.BrokerClusterName, keys.BrokerName)
+	return l.nameServers().Members(ctx, keys.BrokerClusterName, keys.BrokerName)
+}
+
+func (l *roles) nameServers() *cluster.Client {
+	return cluster.Via(l.cfg.Client, queryTimeout, cluster.SplitAddrs(l.cfg.Conf().NamesrvAddr)...)
 }

@@ -36,6 +36,7 @@ type Slave struct {
 
 	// These fields belong to Run.
 	group      map[int64]string // The last answer of the name servers; nil if there was none.
+	isCutOff   bool             // Most name servers were out of reach then, and may list a master.
 	masterAddr string           // The master's last known address.
 	follower   *lifecycle.Group // Nil unless the log is being followed.
 
@@ -106,7 +107,12 @@ func (s *Slave) Run(ctx context.Context) (err error) {
 
 // findMaster asks the name servers. A master that they no longer list is still followed.
 func (s *Slave) findMaster(ctx context.Context) {
-	s.group, _ = s.members(ctx) // The registrar reports name servers that do not answer.
+	keys := s.cfg.Conf()
+	names := s.nameServers()
+	// The registrar reports name servers that do not answer.
+	group, reached, _ := names.MembersAndReach(ctx, keys.BrokerClusterName, keys.BrokerName)
+	s.group = group
+	s.isCutOff = 2*reached < len(names.NameServers)
 	if addr := s.group[0]; addr != "" && addr != s.masterAddr && addr != s.cfg.Addr {
 		s.unfollow()
 		s.masterAddr = addr
@@ -123,7 +129,7 @@ func (s *Slave) step(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	isUnlisted := len(s.group) > 0 && s.group[0] == ""
+	isUnlisted := len(s.group) > 0 && s.group[0] == "" && !s.isCutOff
 	isDown := isUnlisted || errors.Is(absence, syscall.ECONNREFUSED)
 	s.gone.Store(!present && isDown)
 	s.mu.Lock()
@@ -175,7 +181,8 @@ func (s *Slave) askMaster(ctx context.Context) error {
 }
 
 // MasterGone reports whether the master is known to be down: its port is closed, or the name servers list
-// the group without it.
+// the group without it. For that, half of them must be within reach. More cannot be asked for, because
+// one of two usually shares the master's host.
 func (s *Slave) MasterGone() bool { return s.gone.Load() }
 
 func (s *Slave) follow(ctx context.Context) {
