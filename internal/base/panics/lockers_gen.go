@@ -461,7 +461,7 @@ var lockers = map[string][]string{
 		"admitQuotas",
 	},
 	"broker/internal/metadata/access/state.go": {
-		"Apply", "Decode", "all", "get", "isInClear", "keyring", "setKeys",
+		"Apply", "Decode", "all", "firstSuperUser", "get", "isInClear", "keyring", "setKeys",
 	},
 	"broker/internal/metadata/access/write.go": {
 		"forget",
