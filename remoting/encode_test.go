@@ -180,7 +180,7 @@ func TestAVersionBeyondSixteenBitsStaysRecent(t *testing.T) {
 }
 
 func TestAnOversizedFrameIsRefusedByItsHeader(t *testing.T) {
-	const overLimit = "maxMessageSize raises it"
+	const tooLong = "maxMessageSize raises it"
 	for name, c := range map[string]struct {
 		code                 code.Request
 		headBytes, bodyBytes int
@@ -189,9 +189,9 @@ func TestAnOversizedFrameIsRefusedByItsHeader(t *testing.T) {
 		remark               string
 	}{
 		"a send above maxMessageSize": {code.SendMessageV2, 4 * smallBytes, 1 << 20, 2 * smallBytes, false, "a send"},
-		"a frame above the limit":     {code.EndTransaction, 4 * smallBytes, MaxFrame, 2 * smallBytes, false, overLimit},
-		"one with a long header":      {code.EndTransaction, 2 * keepInput, MaxFrame, 2 * smallBytes, true, overLimit},
-		"one that arrives at once":    {code.EndTransaction, 1, MaxFrame, 2 * MaxFrame, false, overLimit},
+		"a frame above the limit":     {code.EndTransaction, 4 * smallBytes, MaxFrame, 2 * smallBytes, false, tooLong},
+		"one with a long header":      {code.EndTransaction, 2 * keepInput, MaxFrame, 2 * smallBytes, true, tooLong},
+		"one that arrives at once":    {code.EndTransaction, 1, MaxFrame, 2 * MaxFrame, false, tooLong},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wire := newNarrow(math.MaxInt)
