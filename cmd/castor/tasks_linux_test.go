@@ -142,7 +142,7 @@ func TestRestoringOneGroupOfTwo(t *testing.T) {
 			"  conf/ha/broker-0.conf >conf/ha/broker-b.conf",
 			"start broker-b",
 			"until bin/mqadmin clusterList | grep 'broker-b  *0 '; do sleep; done",
-			"bin/castor group add broker-b -yes",
+			"bin/castor group add broker-b -yes -incomplete",
 			send + "-t Orders -b broker-b -p other",
 		},
 		printed(t, backupPage, "Back up"),

@@ -94,7 +94,7 @@ func (f *fixture) readAll(id string) (file []byte) {
 }
 
 func restore(file []byte, root string, progress Progress) error {
-	_, err := Restore(bytes.NewReader(file), storeConfig(root, &history{}), zap.NewNop(), progress)
+	_, err := Restore(bytes.NewReader(file), storeConfig(root, &history{}), zap.NewNop(), progress, nil)
 	return err
 }
 
@@ -172,7 +172,7 @@ func TestFailedRestoreLeavesNoStore(t *testing.T) {
 	wantError(t, restore(file[:len(file)-1], root, nil), "truncated")
 	cfg := storeConfig(root, &history{})
 	cfg.SegmentSize *= 2
-	_, err := Restore(bytes.NewReader(file), cfg, zap.NewNop(), nil)
+	_, err := Restore(bytes.NewReader(file), cfg, zap.NewNop(), nil, nil)
 	wantError(t, err, "mappedFileSizeCommitLog=4096")
 
 	check.NoError(t, restore(file, root, func(_, _ int64) error {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,9 +22,13 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
+// Amend returns the settings of the broker group that are to replace those of a backup.
+type Amend func(settings map[string]string) map[string]string
+
 // Restore builds a store from a backup. The store's folders must hold no files, and hold none after
 // a failure. The result belongs to no group: it can run alone or become a new group's first master.
-func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress) (_ Manifest, err error) {
+// amend may be nil.
+func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress, amend Amend) (_ Manifest, err error) {
 	d, err := newDecoder(in, progress)
 	if err != nil {
 		return Manifest{}, err
@@ -55,6 +61,9 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 	if err == nil {
 		if err = fill(st, d); err == nil {
 			m.ColdSegments, err = inherit(st)
+		}
+		if err == nil && amend != nil {
+			err = putSettings(st, amend(st.State.Settings()))
 		}
 		if err == nil && m.Level >= format.Level4 { // An older log has no settings.
 			err = vfs.OS{}.WriteFileAtomic(st.Dir(format.SettingsFile), []byte(format.RestoredSettings))
@@ -114,6 +123,24 @@ func inherit(st *store.Store) (int, error) {
 		return 0, errors.New("cannot restore: the original group's objects in cold storage were not made read-only")
 	}
 	return len(c.Segments), nil
+}
+
+// putSettings ends the log with a record that changes settings of the broker group, so all future replicas get them.
+func putSettings(st *store.Store, values map[string]string) error {
+	var changes []state.Change
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		changes = append(changes, state.SettingPut(key, values[key]))
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := st.Promote(); err != nil {
+		return err
+	}
+	if err := st.Propose(nil, changes...); err != nil {
+		return fmt.Errorf("cannot restore: change the backup's settings: %w", err)
+	}
+	return nil
 }
 
 func installSnapshot(st *store.Store, d *decoder) error {

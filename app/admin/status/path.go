@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/promise"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw/named"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -73,9 +74,9 @@ func visit(ctx context.Context, c *adminclient.Client, a *groupAddress) {
 	a.problem = Reason{}
 	a.unchecked = Reason{}
 	name := a.group.Name
-	correct := setOn(name, "groupAddress", "RIGHT_ADDRESS")
+	correct := promise.SetCommand(name, "groupAddress", "RIGHT_ADDRESS")
 	if a.addr != a.group.Config["groupAddress"] {
-		correct = setOn(name, "namedGroupAddresses", "RIGHT_ADDRESSES")
+		correct = promise.SetCommand(name, "namedGroupAddresses", "RIGHT_ADDRESSES")
 	}
 	switch {
 	case adminclient.Code(err) == code.RequestCodeNotSupported:

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/promise"
 	"github.com/castor-mq/castor/app/admin/status/internal/grpcprobe"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -148,9 +149,9 @@ func remedyOf(group string, err error) Reason {
 	case 0:
 		return reasonf("check that address, and read the log of its server")
 	case code.MessageIllegal:
-		return reasonf("raise maxMessageSize").run(setOn(group, "maxMessageSize", "4MiB"))
+		return reasonf("raise maxMessageSize").run(promise.SetCommand(group, "maxMessageSize", "4MiB"))
 	case code.NoPermission:
-		return reasonf("check brokerPermission").run(setOn(group, "brokerPermission", 6))
+		return reasonf("check brokerPermission").run(promise.SetCommand(group, "brokerPermission", 6))
 	}
 	return reasonf("read the log of that server")
 }

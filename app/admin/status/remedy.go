@@ -119,8 +119,3 @@ var namers = []func(*survey, adminext.Condition) operands{
 
 // run adds the command of castor that ends a problem.
 func (r Reason) run(command cmdline.Line) Reason { return reasonf("%v; run `%v`", r, command) }
-
-// setOn returns the command that changes a setting of one broker group.
-func setOn(group, key string, value any) cmdline.Line {
-	return cmdline.Build("castor config set %s=%s -broker %s", key, value, group)
-}

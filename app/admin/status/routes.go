@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/promise"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -179,7 +180,7 @@ func (t *routeTable) problems() (problems []Reason) {
 			problem = reasonf("%v, and the network between them", problem)
 		} else {
 			own := strings.Join(list, ";") // A change is refused while one of the tool's name servers lacks the group.
-			problem = problem.run(setOn(b.Name, "namesrvAddr", own+";"+t.addr).With("-n %s", own))
+			problem = problem.run(promise.SetCommand(b.Name, "namesrvAddr", own+";"+t.addr).With("-n %s", own))
 		}
 		problems = append(problems, problem)
 	}

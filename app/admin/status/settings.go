@@ -34,6 +34,7 @@ func DifferingSettings(ctx context.Context, c *adminclient.Client, s *Status) []
 		if masters := clusters[name]; len(masters) > 1 || len(clusters) > 1 {
 			groups := c.ReadDefinitions(ctx, masters)
 			if all = append(all, groups...); len(masters) > 1 {
+				lines = append(lines, differingPromises(groups, s.Promises())...)
 				moves, _ := c.Moves(ctx) // Without them, more differences are listed.
 				lines = append(lines, describeDifferences(withoutOldQueues(groups, moves))...)
 			}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/promise"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -381,7 +382,7 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 		return reasonf("the master is not registered with the name servers")
 	case master.Config["brokerPermission"] != "" && master.Setting("brokerPermission")&rocketmq.PermWrite == 0:
 		return reasonf("brokerPermission forbids writing, which stops a producer only once it has refreshed its route").
-			run(setOn(master.Name, "brokerPermission", 6))
+			run(promise.SetCommand(master.Name, "brokerPermission", 6))
 	case set != nil && int64(len(set.InSyncReplicas)) < master.Setting("minInSyncReplicas"):
 		return reasonf("the SyncStateSet is smaller than minInSyncReplicas")
 	case master.reports(adminext.GroupRefusesSends):
@@ -425,7 +426,7 @@ func failoverProblem(master *brokerReport, set *body.ReplicasInfo, replicas []Re
 		problem = reasonf("the master's loss would leave %d in sync, and minInSyncReplicas is %d",
 			survivors, master.Setting("minInSyncReplicas"))
 		if isWhole && survivors > 1 {
-			problem = problem.run(setOn(master.Name, "minInSyncReplicas", survivors))
+			problem = problem.run(promise.SetCommand(master.Name, "minInSyncReplicas", survivors))
 		}
 	case master != nil && int64(len(zones)) < master.Setting("minInSyncZones"):
 		problem = reasonf("the master's loss would leave fewer zones in sync than minInSyncZones")

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/admin/promise"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/app/server/host"
 	"github.com/castor-mq/castor/broker"
@@ -98,11 +100,18 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 	if err != nil {
 		return err
 	}
-	m, err := backup.Restore(in, storeConfig, zap.NewNop(), reportProgress(ctx, stderr))
+	var settings promise.Restoration
+	amend := func(ofBackup map[string]string) map[string]string {
+		settings = promise.PlanRestoration(ofBackup, cfg)
+		return settings.Changes
+	}
+	m, err := backup.Restore(in, storeConfig, zap.NewNop(), reportProgress(ctx, stderr), amend)
 	if err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintf(stderr, "restored %s into %s\n", m, storeConfig.Root)
+	printList(stderr, "These settings of the file replace those of the backup", settings.Changed)
+	printList(stderr, "These settings of the backup override the file", settings.Overridden)
 	_, _ = fmt.Fprintf(stderr, "The broker will delete messages older than fileReservedTime (%d hours), "+
 		"unless the backup's settings keep them longer.\n", cfg.FileReservedTime)
 	if m.ColdSegments > 0 {
@@ -112,4 +121,11 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 			"the backup.\n", m.ColdSegments)
 	}
 	return nil
+}
+
+// printList prints lines under their title, unless there are none.
+func printList(out io.Writer, title string, lines []string) {
+	if len(lines) > 0 {
+		_, _ = fmt.Fprintf(out, "%s:\n  %s\n", title, strings.Join(lines, "\n  "))
+	}
 }

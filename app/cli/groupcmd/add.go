@@ -11,6 +11,8 @@ import (
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/admin/planner"
+	"github.com/castor-mq/castor/app/admin/promise"
+	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/cmdline"
@@ -71,9 +73,9 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	case len(p.disputes) > 0:
 		return errors.New(
 			"nothing was changed: the broker groups disagree as listed; make them agree, or choose one with -like")
-	case len(p.impossible) > 0 && !o.incomplete:
+	case len(p.impossible) > 0 && !o.incomplete && len(p.holds) == 0: // A run that holds sends has passed this check.
 		return errors.New("some settings cannot be copied, so nothing was changed; -incomplete goes on without them")
-	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static) == 0:
+	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static)+len(p.settings.Changes) == 0:
 		t.printf("%s needs no change.\n", name)
 		return nil
 	case !o.dryRun:
@@ -154,6 +156,10 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	if err != nil {
 		return nil, err
 	}
+	s.promises, err = t.readPromises(ctx, masters)
+	if err != nil {
+		return nil, err
+	}
 	s.holds, err = t.client.Holds(ctx)
 	if err != nil {
 		return nil, err
@@ -196,6 +202,21 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	return s, nil
 }
 
+// readPromises fails unless all masters of a cluster answer.
+func (t *tool) readPromises(ctx context.Context, masters []adminclient.Broker) (map[string]promise.Group, error) {
+	report, err := status.Read(ctx, t.client, status.Options{Cluster: masters[0].Cluster, WithoutAlerts: true})
+	if err != nil {
+		return nil, err
+	}
+	promises := report.Promises()
+	for _, m := range masters {
+		if _, answers := promises[m.Name]; !answers {
+			return nil, fmt.Errorf("the master of %s does not show its settings; see castor status", m.Name)
+		}
+	}
+	return promises, nil
+}
+
 func (t *tool) printAddPlan(p *addPlan) {
 	var counts []string
 	for _, kind := range adminclient.Kinds {
@@ -208,6 +229,8 @@ func (t *tool) printAddPlan(p *addPlan) {
 	}
 	t.section("To be written to "+p.target.Name, counts)
 	t.section("Of these, "+p.target.Name+" has other values, which are overwritten", p.overwritten)
+	t.section("Settings that "+p.target.Name+" takes from the cluster", p.settings.Changed)
+	t.section("Settings that "+p.target.Name+" keeps, because they promise more", p.settings.Kept)
 	t.section("Notes", p.notes)
 	t.section("Topics that only some groups have, and that are not copied without -spread", p.partial)
 	t.section("Compacted topics, which are not copied because their keys must stay in their queues", p.compacted)

@@ -2,13 +2,20 @@ package groupcmd
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/handover"
 )
 
-// copySettings writes the plan to the target, but leaves the ordered topics closed to sends.
+// copySettings writes the plan to the target, but leaves the ordered topics closed to sends. The broker's
+// own settings come first, so that no message arrives before them.
 func (t *tool) copySettings(ctx context.Context, p *addPlan) error {
+	if len(p.settings.Changes) > 0 {
+		if _, err := t.client.UpdateBrokerSettings(ctx, p.target.Addr, p.settings.Changes); err != nil {
+			return fmt.Errorf("give %s the cluster's settings: %w", p.target.Name, err)
+		}
+	}
 	return t.client.WriteSettings(ctx, adminclient.Update{
 		Have: p.target, Want: p.changes, Offsets: p.offsets,
 		Closed: func(topic string) bool { return p.ordered[topic].Reason != "" },

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/admin/planner"
+	"github.com/castor-mq/castor/app/admin/promise"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
@@ -25,18 +26,20 @@ type addSurvey struct {
 	moves         map[string]adminclient.Move
 	isApache      bool // The target is, so it takes no quotas and no static topics from this command.
 	fitness       handover.Fitness
-	checksUsers   bool // The target refuses unknown users.
+	promises      map[string]promise.Group // By broker group.
+	checksUsers   bool                     // The target refuses unknown users.
 }
 
 // addPlan is what remains to be done. It follows from the cluster's state alone, so a run that
 // starts after an interruption plans the rest.
 type addPlan struct {
 	*addSurvey
-	wanted  map[adminclient.Key]any // The settings that the target is to have.
-	changes map[adminclient.Key]any // Those of them that it lacks.
-	offsets []adminclient.FirstOffset
-	static  []staticMove
-	ordered map[string]planner.Order // The ordered topics whose keys move, with the reason.
+	wanted   map[adminclient.Key]any // The settings that the target is to have.
+	changes  map[adminclient.Key]any // Those of them that it lacks.
+	offsets  []adminclient.FirstOffset
+	static   []staticMove
+	settings promise.Addition
+	ordered  map[string]planner.Order // The ordered topics whose keys move, with the reason.
 
 	// These lines are for the operator.
 	overwritten, notes, partial, compacted, impossible, disputes []string
@@ -67,6 +70,7 @@ func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 	if err := s.fitness.Check(s.target.Name, names...); err != nil {
 		return nil, err
 	}
+	p.planPromises(names, o.like)
 	p.chooseSettings(sources, o)
 	p.dropImpossible(sources)
 	p.planStatic(sources, o)
@@ -84,6 +88,19 @@ func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 	p.findOrdered(ordered)
 	p.noteFindings()
 	return p, nil
+}
+
+// planPromises compares the target's own settings with those of the sources, or else of the one that like names.
+func (p *addPlan) planPromises(sources []string, like string) {
+	var groups []promise.Group
+	for _, name := range sources {
+		if like == "" || name == like {
+			groups = append(groups, p.promises[name])
+		}
+	}
+	p.settings = promise.PlanAddition(p.promises[p.target.Name], groups)
+	p.impossible = append(p.impossible, p.settings.Impossible...)
+	p.disputes = append(p.disputes, p.settings.Disputed...)
 }
 
 // noteFindings adds what the planner says of the topics that the target gets.

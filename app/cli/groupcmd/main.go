@@ -20,7 +20,7 @@ type definition func(*flag.FlagSet) func(context.Context, *tool) error
 func Commands(env cli.Env) []cli.Command {
 	return []cli.Command{bind(env, defineAdd, cli.Command{
 		Name: "add", Operands: "BROKERNAME", Example: "castor group add broker-b",
-		Brief: "give a running broker group the cluster's topics, consumer groups, users and quotas",
+		Brief: "give a running broker group the cluster's settings, topics, consumer groups and users",
 	}), bind(env, defineRetire, cli.Command{
 		Name: "retire", Operands: "BROKERNAME", Example: "castor group retire broker-a",
 		Brief: "empty a broker group without losing a message, and remove it from the cluster",

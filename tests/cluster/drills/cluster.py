@@ -27,6 +27,8 @@ KEYS: Fields = {
 }
 PLACEHOLDER = re.compile(r"(?<=[ =])[A-Z][A-Z_]*(?= |$)")
 WRITABLE = 2
+# The further broker group of a drill is a single broker, which promises less than the hosts do.
+SINGLE_NEIGHBOR = r"the number of replicas is 3 or more on broker-a, 1 on \S+\n(?s:.*)attention: 1 note on settings\b"
 
 
 def _pattern(words: str) -> str:
@@ -135,7 +137,7 @@ class Site(Recommended):
         return [words for words in self.findings if not re.search(_pattern(words), self.seen)]
 
     def all_is_well(self, seconds: float = 60) -> None:
-        self.await_status(r"\nall is well\n", seconds)
+        self.await_status(rf"\nall is well\n|{SINGLE_NEIGHBOR}", seconds)
 
     def route(self, topic: str) -> Server | None:
         """Returns the address to which an application sends, with the application's user."""

@@ -12,6 +12,7 @@ from tests.lib.processes import Process, output
 from tests.lib.servers import Server
 
 IP, SECOND = "127.0.0.6", "broker-b"
+ADD = f"castor group add {SECOND} -incomplete"  # It has a single broker.
 
 
 def name_servers(site: Site) -> str:
@@ -55,7 +56,7 @@ def second_group(site: Site, add: bool = True) -> Server:
     broker = start(new_broker(site))
     site.await_status(f"sent and read back: .*{SECOND}")
     if add:
-        site.shell(f"castor group add {SECOND} -yes")
+        site.shell(f"{ADD} -yes")
     return broker
 
 

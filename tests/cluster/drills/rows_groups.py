@@ -3,7 +3,7 @@
 import socket
 
 from tests.cluster.drills.cluster import Site
-from tests.cluster.drills.neighbors import SECOND, begin, carries, name_servers, second_group, start, store
+from tests.cluster.drills.neighbors import ADD, SECOND, begin, carries, name_servers, second_group, start, store
 from tests.cluster.drills.table import drill, drill_in_test
 from tests.lib import frames
 from tests.lib.checks import check, expect
@@ -28,14 +28,14 @@ def with_payments(site: Site, ordered: bool = False) -> Server:
     kind, key = ("-type FIFO", "-ordering-key k") if ordered else ("", "")
     site.shell(f"castor topic create Payments -queues 1 {kind} && echo old | castor produce Payments {key}")
     broker = second_group(site, add=False)
-    site.shell(f"castor group add {SECOND} -skip Payments -yes")
+    site.shell(f"{ADD} -skip Payments -yes")
     return broker
 
 
 @drill("the sends of %q are held until", "CastorGroupRefusesSends", "or repair %s and go on")
 def a_group_is_lost_while_it_is_added(site: Site) -> None:
     broker = with_payments(site, ordered=True)
-    interrupt(site, f"castor group add {SECOND}", HELD)
+    interrupt(site, ADD, HELD)
     broker.close()
     site.finding("has no master, or fewer")
     site.finding().run("castor group add")
@@ -46,7 +46,7 @@ def a_group_is_lost_while_it_is_added(site: Site) -> None:
 @drill("the sends of %q are held until", "ends or is run again")
 def an_addition_is_interrupted(site: Site) -> None:
     broker = with_payments(site, ordered=True)
-    interrupt(site, f"castor group add {SECOND}", HELD)
+    interrupt(site, ADD, HELD)
     site.finding().run("castor group add", "-yes")
     store(broker, "Payments", "added")
     carries(site, "Payments", "old", "added")
