@@ -41,7 +41,8 @@ func defineAdd(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o addOptions
 	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and change nothing")
 	flags.StringVar(&o.like, "like", "", "the `group` to follow where the existing groups disagree")
-	listFlag(flags, &o.spread, "spread", "also copy these `topics`, which only some groups have; * means all")
+	listFlag(flags, &o.spread, "spread",
+		"also copy these `topics`, which are ordered or only on some groups; * means all that are not ordered")
 	listFlag(flags, &o.skip, "skip", "do not copy these `topics`")
 	flags.BoolVar(&o.incomplete, "incomplete", false, "go on without the settings that cannot be copied")
 	o.define(flags)
@@ -62,7 +63,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		return err
 	}
 	p, err := planAdd(s, o, func(topics []string) map[string]planner.Order {
-		return t.runner().TopicsToHold(ctx, s.others, topics, o.Options)
+		return planner.OrderQuery{Groups: s.others, Topics: topics, Named: o.Ordered}.Read(ctx, t.client)
 	})
 	if err != nil {
 		return err
@@ -234,6 +235,7 @@ func (t *tool) printAddPlan(p *addPlan) {
 	t.section("Notes", p.notes)
 	t.section("Topics that only some groups have, and that are not copied without -spread", p.partial)
 	t.section("Compacted topics, which are not copied because their keys must stay in their queues", p.compacted)
+	t.section("Ordered topics, which stay where they are unless -spread names them", p.staying)
 	t.printOrdered(p.ordered)
 	t.section("Static topics whose queues move, with their keys", p.staticLines())
 	t.section("Cannot be copied", p.impossible)

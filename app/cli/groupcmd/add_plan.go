@@ -42,10 +42,10 @@ type addPlan struct {
 	ordered  map[string]planner.Order // The ordered topics whose keys move, with the reason.
 
 	// These lines are for the operator.
-	overwritten, notes, partial, compacted, impossible, disputes []string
+	overwritten, notes, partial, compacted, staying, impossible, disputes []string
 }
 
-// orderFunc returns those of some topics that are to be held, each with the reason.
+// orderFunc says whether each of some topics is ordered.
 type orderFunc func(topics []string) map[string]planner.Order
 
 func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
@@ -72,6 +72,7 @@ func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 	}
 	p.planPromises(names, o.like)
 	p.chooseSettings(sources, o)
+	p.findOrdered(ordered, o.spread)
 	p.dropImpossible(sources)
 	p.planStatic(sources, o)
 	for _, key := range adminclient.SortedKeys(p.wanted) {
@@ -85,7 +86,6 @@ func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 			}
 		}
 	}
-	p.findOrdered(ordered)
 	p.noteFindings()
 	return p, nil
 }
@@ -163,10 +163,7 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 			like = g
 		}
 	}
-	isLeft := func(key adminclient.Key, _ any) bool {
-		isLeftTopic := key.Kind == adminclient.KindTopic && left[key.Name]
-		return left[key.Topic] || isLeftTopic
-	}
+	isLeft := func(key adminclient.Key, _ any) bool { return belongsTo(key, left) }
 	p.leaveCompacted(left)
 	p.leaveMoved(left, sources)
 	var disputed []adminclient.Difference
@@ -196,6 +193,12 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 		}
 	}
 	maps.DeleteFunc(p.wanted, isLeft)
+}
+
+// belongsTo reports whether a key is that of one of some topics, or of a consumer group's setting for one.
+func belongsTo(key adminclient.Key, topics map[string]bool) bool {
+	isTopic := key.Kind == adminclient.KindTopic && topics[key.Name]
+	return isTopic || topics[key.Topic]
 }
 
 // leaveCompacted adds to left the compacted topics that would get further queues. Each queue is compacted
@@ -291,8 +294,9 @@ func (p *addPlan) planChange(key adminclient.Key) {
 	}
 }
 
-// findOrdered keeps those of the cluster's ordered topics whose keys move.
-func (p *addPlan) findOrdered(ordered orderFunc) {
+// findOrdered finds the ordered topics whose keys would move. That needs a pause of their sends, so it removes
+// them from p.wanted unless the operator has named them. A topic whose order is unknown counts as ordered.
+func (p *addPlan) findOrdered(ordered orderFunc, named []string) {
 	var moving []string
 	for _, value := range p.wanted {
 		t, ok := value.(body.TopicConfig)
@@ -303,7 +307,22 @@ func (p *addPlan) findOrdered(ordered orderFunc) {
 			moving = append(moving, name)
 		}
 	}
-	maps.Copy(p.ordered, ordered(moving))
+	stays := map[string]bool{}
+	for name, order := range ordered(moving) {
+		if order.Reason == "" && order.Unknown != nil {
+			order.Reason = fmt.Sprintf("whether it is ordered is unknown: %v", order.Unknown)
+		}
+		switch {
+		case order.Reason == "":
+		case slices.Contains(named, name), p.holds[name] != "":
+			p.ordered[name] = order
+		default:
+			stays[name] = true
+			p.staying = append(p.staying, fmt.Sprintf("%q: %s", name, order.Reason))
+		}
+	}
+	slices.Sort(p.staying)
+	maps.DeleteFunc(p.wanted, func(key adminclient.Key, _ any) bool { return belongsTo(key, stays) })
 	for name := range p.holds {
 		p.ordered[name] = planner.Order{Reason: "an interrupted run holds its sends"}
 	}

@@ -56,14 +56,14 @@ func TestAddCopiesEveryKind(t *testing.T) {
 		check.NoError(t, g.client.UpdateQuotas(t.Context(), g.addr["b"], quota))
 		g.commit("b", "billing", "Plain", 7)
 		before := g.differences()
-		out := g.add("b -dry-run", "dry run", "the passwords differ", "retryMaxTimes is 16 on b, 2000 on the others",
+		out := g.add("b -dry-run -spread Keys", "dry run", "the passwords differ", "retryMaxTimes is 16 on b, 2000 on the others",
 			`"Keys": it has the order flag`)
 		check.Equal(t, "a password is shown", strings.Contains(out+before, "-secret"), false)
 		g.add("b", "nothing was changed", "give -yes")
 		g.expect(g.watch(t.Context(), "b", "n\n", nil), "nothing was changed")
 		check.Equal(t, "differences", g.differences(), before)
 
-		g.expect(g.watch(t.Context(), "b", "y\ny\n", nil), "Sends are held", "b is added")
+		g.expect(g.watch(t.Context(), "b -spread Keys", "y\ny\n", nil), "Sends are held", "b is added")
 		check.Equal(t, "differences", g.differences(), "")
 		check.Equal(t, "settings", len(g.settings()[1].Values), 9)
 		check.Equal(t, "password", check.Must(g.client.User(t.Context(), g.addr["b"], "shop")).Password, "shop-secret")
@@ -84,7 +84,7 @@ func TestAddSaysWhatItCannotCopy(t *testing.T) {
 		g.vars["ROCKETMQ_SECRET_KEY"] = "ops-secret"
 		g.add("b -yes", `user "shop": only a super user`, `rules "User:shop": the user is not`, "failed: some settings")
 		check.Equal(t, "topic", g.topic("b", "Plain").TopicName, "")
-		g.add("b -yes -incomplete", "b is added")
+		g.add("b -yes -incomplete -spread Keys", "b is added")
 		check.Equal(t, "differences", g.differences(), "user \"shop\": not on b\nrules \"User:shop\": not on b\n")
 	})
 }
@@ -134,18 +134,19 @@ func (g *growing) holds() int { return len(check.Must(g.client.Holds(g.t.Context
 func TestHoldLastsUntilConsumersHaveCaughtUp(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startBehind(t)
-		g.add("c -yes -timeout 1ms", `the orderly consumer group "ledger" reads it`, "gave up after 1ms",
+		const line = "c -yes -spread Keys"
+		g.add(line+" -timeout 1ms", `the orderly consumer group "ledger" reads it`, "gave up after 1ms",
 			"no send was paused")
 		g.awaitSenders("Keys", "a b")
 		g.commit("a", "ledger", "Keys", 1)
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
-		g.expect(g.watch(ctx, "c -yes", "", map[string]func(){"Sends are held": interrupt}), "the hold is undone")
+		g.expect(g.watch(ctx, line, "", map[string]func(){"Sends are held": interrupt}), "the hold is undone")
 		g.awaitSenders("Keys", "a b")
 		check.Equal(t, "holds", g.holds(), 0)
 
 		send := func() { check.NoError(t, g.trySend("a", "Keys")) }
-		g.expect(g.watch(t.Context(), "c -yes", "", map[string]func(){"Sends are held": send, "is 1 behind": func() {
+		g.expect(g.watch(t.Context(), line, "", map[string]func(){"Sends are held": send, "is 1 behind": func() {
 			g.awaitSenders("Keys", "")
 			g.awaitSenders("Plain", "a b c")
 			g.commit("a", "ledger", "Keys", 2)
@@ -162,7 +163,7 @@ func TestHoldCanBeDeclined(t *testing.T) {
 			"c -yes -no-hold": "", "c": "y\nn\n", "c -yes -ignore ledger": "",
 		} {
 			g := startBehind(t)
-			out := g.expect(g.watch(t.Context(), line, answers, nil), "c is added")
+			out := g.expect(g.watch(t.Context(), line+" -spread Keys", answers, nil), "c is added")
 			check.Equal(t, line+" holds", strings.Contains(out, "Sends are held"), strings.Contains(line, "-ignore"))
 			g.awaitSenders("Keys", "a b c")
 		}
@@ -201,7 +202,7 @@ func (g *growing) addUntilKilled(name string, changes int32) bool {
 	cfg.Transport = transport
 	t := &tool{client: adminclient.New(cfg), stdout: io.Discard}
 	o := handover.Options{Yes: true, Timeout: check.Timeout}
-	err := t.add(ctx, name, addOptions{holdOptions: holdOptions{Options: o}})
+	err := t.add(ctx, name, addOptions{holdOptions: holdOptions{Options: o}, spread: []string{"Keys"}})
 	if ctx.Err() == nil {
 		check.NoError(g.t, err)
 	}
@@ -236,7 +237,7 @@ func testAddResumes(t *testing.T, changes int32) bool {
 	if g.topic("b", "Keys").Perm != 0 && !finished {
 		check.Equal(t, "holds", g.holds(), 1)
 	}
-	g.add("b -yes")
+	g.add("b -yes -spread Keys")
 	check.Equal(t, "differences", g.differences(), "")
 	check.Equal(t, "fixed list", check.Must(g.client.Route(t.Context(), "Keys")).OrderTopicConf, "a:1;b:1")
 	check.Equal(t, "holds", g.holds(), 0)
@@ -269,11 +270,12 @@ func TestReleaseNeedsNoNewGroup(t *testing.T) {
 func TestManualAddsAGroup(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startGrowing(t, nil, "a", "broker-b")
-		g.setUp("updateTopic -b @a -t Orders -a +message.type=FIFO")
+		g.setUp("updateTopic -b @a -t Orders -a +message.type=FIFO", "updateTopic -b @a -t Plain")
 		const name = "docs/operate/groups.md"
 		page := manual.Pages(t, "../../..")[name]
+		blocks := strings.Join(manual.Blocks(page)[:2], "")
 		var out string
-		for _, c := range manual.Commands(map[string]string{name: "```\n" + manual.Blocks(page)[0] + "```"}) {
+		for _, c := range manual.Commands(map[string]string{name: "```\n" + blocks + "```"}) {
 			if c.Program == "mqadmin" || c.Args[0] == "status" {
 				g.setUp(strings.Join(c.Args, " "))
 			} else {
@@ -304,7 +306,12 @@ func TestPlanAdd(t *testing.T) {
 		want         string // In the printed plan or the error.
 		changes      int
 	}{
-		"FIFO": {a: topic(6, 1, "FIFO"), want: `"T": its type is FIFO`, changes: 1},
+		"FIFO": {a: topic(6, 1, "FIFO"), want: "names them:\n  \"T\": its type is FIFO"},
+		"FIFO that is named": {
+			a: topic(6, 1, "FIFO"), options: addOptions{spread: []string{"T"}},
+			want: "other queues:\n  \"T\": its type is FIFO", changes: 1,
+		},
+		"unknown order": {a: topic(6, 1, "silent"), want: "names them:\n  \"T\": whether it is ordered is unknown"},
 		"state": {
 			a: values{adminclient.TopicKey("T"): body.TopicConfig{
 				TopicName: "T", Perm: 6, ReadQueueNums: 1, WriteQueueNums: 1,
@@ -312,7 +319,7 @@ func TestPlanAdd(t *testing.T) {
 			}},
 			options: addOptions{spread: []string{"*"}}, want: "must stay in their queues:\n  \"T\"",
 		},
-		"named": {a: topic(6, 1, ""), options: named, want: "-ordered", changes: 1},
+		"named": {a: topic(6, 1, ""), options: named, want: "-ordered"},
 		"empty": {a: topic(6, 1, ""), want: "b has no topics", changes: 1},
 		"spread": {
 			a: topic(6, 1, ""), b: values{adminclient.TopicKey("U"): body.TopicConfig{}},
@@ -347,6 +354,9 @@ func TestPlanAdd(t *testing.T) {
 					if slices.Contains(topics, topic) {
 						all[topic] = planner.Order{Reason: reason}
 					}
+				}
+				if own, _ := s.others[0].Topic("T"); own.Attributes["message.type"] == "silent" {
+					all["T"] = planner.Order{Unknown: errors.New("no answer")}
 				}
 				return all
 			}

@@ -399,7 +399,7 @@ func TestAddingAGroupRespectsEarlierMoves(t *testing.T) {
 		g.create("Keys", "a")
 		g.move("T -to d", succeeds)
 		g.move("Keys -ordered Keys -to c", succeeds)
-		g.add("d -yes", `"T" is not copied`, `"Keys": it was ordered at its last move`, "d is added")
+		g.add("d -yes -spread Keys", `"T" is not copied`, `"Keys": it was ordered at its last move`, "d is added")
 		check.Equal(t, "senders", g.senders("T"), "d")
 	})
 }

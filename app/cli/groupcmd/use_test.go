@@ -36,9 +36,9 @@ func TestAllCommandsSeeTheOrderInATopicsUse(t *testing.T) {
 			check.Equal(t, "exit code", exit, 0)
 			check.Equal(t, "it warns", strings.Contains(g.expect(out, reason), "would move"), reason != "")
 		}
-		g.add("b -yes -timeout 50ms", `"Locked": `+locks, "no send was paused")
+		g.add("b -yes -timeout 50ms -spread Locked,Keyed", `"Locked": `+locks, "no send was paused")
 		g.commit("a", "readers", "Keyed", 1)
-		g.add("b -yes -timeout 1s", "Sends are held", "b is added")
+		g.add("b -yes -timeout 1s -spread Locked,Keyed", "Sends are held", "b is added")
 		g.retire("a -dry-run", `"Locked": `+locks, `"Keyed": `+keys)
 	})
 }
@@ -152,7 +152,7 @@ func TestAnOrderThatOnlyUseShowsIsKeptToo(t *testing.T) {
 			simnet.InVirtualTime(t, func(t *testing.T) {
 				g := withKeys(t, "T")
 				on := map[string]func(){c.lagsAt: func() { check.NoError(t, g.trySend("a", "T")) }}
-				g.expect(g.watch(t.Context(), "b -timeout 1s "+c.flags, "", on), c.want)
+				g.expect(g.watch(t.Context(), "b -spread T -timeout 1s "+c.flags, "", on), c.want)
 				check.Equal(t, "senders", g.senders("T"), c.senders)
 				check.Equal(t, "holds", g.holds(), 0)
 			})

@@ -26,6 +26,7 @@ from tests.lib.suites import exit_on_sigterm
 
 HERE = Path(__file__).resolve().parent
 KEYS = {**SMALL_SEGMENTS, **TOLERANT, "autoCreateTopicEnable": "false", "transactionCheckInterval": 10000}
+ROUTE_SECONDS = 35  # All clients have then read the routes again.
 
 
 class Site:
@@ -114,7 +115,12 @@ def walk(directory: Path) -> None:
             producer.start()
         wait("messages", lambda: all(s.deliveries() for s in streams if s.verb != "delayed"), 180)
         later = site.start_group("broker-b") + site.start_group("broker-c")
+        ordered = ",".join(stream.topic for stream in streams if stream.topic.endswith("_keyed"))
+        site.run("castor group add broker-c -yes")
+        time.sleep(ROUTE_SECONDS)
+        expect({s.topic: s.failures for s in streams if s.failures}, {}, "the sends that an addition has failed")
         for line in printed_commands():
+            line = line.replace("Orders", ordered)
             if " retire " in line and "-dry-run" not in line:
                 site.retire_with_faults(line)
             else:

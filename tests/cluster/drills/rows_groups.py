@@ -35,7 +35,7 @@ def with_payments(site: Site, ordered: bool = False) -> Server:
 @drill("the sends of %q are held until", "CastorGroupRefusesSends", "or repair %s and go on")
 def a_group_is_lost_while_it_is_added(site: Site) -> None:
     broker = with_payments(site, ordered=True)
-    interrupt(site, ADD, HELD)
+    interrupt(site, f"{ADD} -spread Payments", HELD)
     broker.close()
     site.finding("has no master, or fewer")
     site.finding().run("castor group add")
@@ -46,7 +46,7 @@ def a_group_is_lost_while_it_is_added(site: Site) -> None:
 @drill("the sends of %q are held until", "ends or is run again")
 def an_addition_is_interrupted(site: Site) -> None:
     broker = with_payments(site, ordered=True)
-    interrupt(site, ADD, HELD)
+    interrupt(site, f"{ADD} -spread Payments", HELD)
     site.finding().run("castor group add", "-yes")
     store(broker, "Payments", "added")
     carries(site, "Payments", "old", "added")
