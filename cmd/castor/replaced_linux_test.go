@@ -46,6 +46,11 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 	start(next)
 	await(castor + "status | grep -q 'waits to be added'")
 	await(castor + "host replace " + old + " " + next)
+	c.run(castor+"config get namesrvAddr controllerAddr >lists && ! grep -F "+old+": lists", 0, "")
+	// A slow broker may carry out the request with an earlier list after that with the last one.
+	c.run(fmt.Sprintf("%sconfig set -yes -address %s:10911 'namesrvAddr=%s:9876' 'controllerAddr=%s:9878'",
+		castor, next, strings.Join(hosts, ":9876;"), strings.Join(hosts, ":9878;")), 0, "")
+	await(castor + "config get namesrvAddr >lists && ! grep -F " + old + ": lists cluster/" + next + "/data/profile")
 	await(castor + "status")
 	c.run("timeout 60 ./castor server -c cluster/HOST/castor.conf", 1, "was replaced")
 	stopSecond()

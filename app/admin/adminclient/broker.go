@@ -25,6 +25,11 @@ type BrokerState struct {
 	Config adminext.StatusTable
 }
 
+// IsPartOfHost reports whether castor server runs the broker, and so derives its file.
+func (s BrokerState) IsPartOfHost() bool {
+	return strings.HasSuffix(s.Config["brokerConfigPath"], "/parts/broker.conf")
+}
+
 // ReadBroker asks a broker for its status and then for its configuration.
 func (c *Client) ReadBroker(ctx context.Context, addr string) (s BrokerState, err error) {
 	s.BrokerStatus, err = c.BrokerStatus(ctx, addr)

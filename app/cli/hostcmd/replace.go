@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -138,7 +139,21 @@ func (v view) checkRemovable(old, next string) error {
 			}
 		}
 	}
-	return checkCaughtUp(v.groupsOn(old), next)
+	return cmp.Or(checkCaughtUp(v.groupsOn(old), next), v.checkUnlisted(old))
+}
+
+// checkUnlisted fails while the running broker of a host names a controller on the old one. The host changes the
+// broker's name servers together with its controllers.
+func (v view) checkUnlisted(old string) error {
+	isOld := func(addr string) bool { return isOn(addr, old) }
+	for _, g := range v.Groups {
+		for _, r := range g.Replicas {
+			if r.State.IsPartOfHost() && slices.ContainsFunc(cluster.SplitAddrs(r.State.Config["controllerAddr"]), isOld) {
+				return fmt.Errorf("the broker %s still lists %s", r.Addr, old)
+			}
+		}
+	}
+	return nil
 }
 
 // silenceTimeout covers the ten seconds for which a new leader of the controllers takes every replica for alive.

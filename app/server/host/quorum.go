@@ -22,6 +22,8 @@ import (
 const (
 	quorumPoll = time.Second
 	groupPoll  = 200 * time.Millisecond
+	// listCheck is the time between two checks that the parts still have the list of hosts.
+	listCheck = 5 * time.Second
 	// noticePolls is the number of polls after which a wait or a failure is logged again.
 	noticePolls = 50
 )
@@ -81,7 +83,6 @@ func (s *Server) poll(
 func (s *Server) followQuorum(ctx context.Context) (replaced error) {
 	f := s.file
 	local := f.controllers(f.localHost(Controller))
-	applied := slices.Sorted(slices.Values(s.knownHosts()))
 	const warning = "cannot update the list of the cluster's hosts from the local controller; retrying"
 	s.poll(ctx, quorumPoll, warning, func(c *adminclient.Client) (bool, error) {
 		view := c.AskController(ctx, local)
@@ -100,15 +101,10 @@ func (s *Server) followQuorum(ctx context.Context) (replaced error) {
 			}
 		}
 		slices.Sort(hosts)
-		if err := f.recordMembership(); err != nil || slices.Equal(hosts, applied) {
+		if err := f.recordMembership(); err != nil {
 			return false, err
 		}
-		if err := s.applyHosts(ctx, c, hosts); err != nil {
-			return false, err
-		}
-		s.log.Info("the hosts of the cluster have changed", zap.Strings("hosts", hosts))
-		applied = hosts
-		return false, nil
+		return false, s.applyHosts(ctx, c, hosts)
 	})
 	return replaced
 }
@@ -135,30 +131,51 @@ func (f *File) membersOf(view cluster.Controller) (hosts []string) {
 	return hosts
 }
 
-// applyHosts gives a new list to the parts. It can be repeated. The proxy needs only the name server of its own host,
-// and gets the list at its next start.
+// applyHosts gives a sorted list to the parts. It does so again from time to time, because an attempt with an
+// earlier list may have failed halfway, and a slow broker may carry out its request late. The proxy needs
+// only the name server of its own host, and gets the list at its next start.
 func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []string) error {
 	f := s.file
 	if invariant.Enabled {
 		invariant.Check(slices.Contains(hosts, f.Host), "the hosts %v lack this one, %s", hosts, f.Host)
 	}
-	if !slices.Equal(hosts, s.knownHosts()) {
-		if err := errors.Join(f.saveHosts(hosts), f.writeProfile(s.broker, hosts)); err != nil {
-			return err
-		}
+	isKnown := slices.Equal(hosts, slices.Sorted(slices.Values(s.knownHosts())))
+	if isKnown && time.Since(s.applied) < listCheck {
+		return nil
+	}
+	s.applied = time.Time{}
+	if err := errors.Join(f.saveHosts(hosts), f.writeProfile(s.broker, hosts)); err != nil {
+		return err
+	}
+	if !isKnown {
+		s.log.Info("the hosts of the cluster have changed", zap.Strings("hosts", hosts))
 		s.hosts.Store(&hosts)
 		if console := s.part(Console); console != nil {
 			console.restart()
 		}
 	}
-	addr := net.JoinHostPort(f.localHost(Broker), strconv.Itoa(int(s.broker.ListenPort)))
-	next := f.keys(Broker, hosts)
-	for _, key := range []string{"namesrvAddr", "controllerAddr"} {
-		if _, err := c.UpdateBrokerConfig(ctx, addr, key, next[key]); err != nil {
-			return err
-		}
+	if !s.part(Broker).serves.Load() {
+		return nil // A later call corrects what it has started with.
 	}
+	if err := s.informBroker(ctx, c, hosts); err != nil {
+		return err
+	}
+	s.applied = time.Now()
 	return nil
+}
+
+// informBroker changes both lists of the broker in one request, so that of the controllers tells whether it
+// has these hosts. A namesrvAddr that an operator has set therefore lasts until the hosts change.
+func (s *Server) informBroker(ctx context.Context, c *adminclient.Client, hosts []string) error {
+	addr := net.JoinHostPort(s.file.localHost(Broker), strconv.Itoa(int(s.broker.ListenPort)))
+	next := s.file.keys(Broker, hosts)
+	present, err := c.BrokerConfig(ctx, addr)
+	if err != nil || present["controllerAddr"] == next["controllerAddr"] {
+		return err
+	}
+	_, err = c.UpdateBrokerSettings(ctx, addr,
+		keys{"namesrvAddr": next["namesrvAddr"], "controllerAddr": next["controllerAddr"]})
+	return err
 }
 
 // awaitGroup keeps an empty broker from founding the broker group, unless its host is the first of the file. That host

@@ -56,6 +56,8 @@ type Server struct {
 	hosts    atomic.Pointer[[]string] // See knownHosts.
 	// forgetsQuorum makes the next start of the controller begin without a log.
 	forgetsQuorum atomic.Bool
+	// applied is when all parts were last seen to have knownHosts, or the zero time. Only applyHosts uses it.
+	applied time.Time
 }
 
 // Run serves until ctx ends, and then stops the parts in order. It fails only at its start, at
