@@ -340,6 +340,7 @@ func sameSettings(old, next []byte) bool {
 		values["addedHosts"] = fmt.Sprint(host.HasHost(host.SplitHosts(values["addedHosts"]), values["host"]))
 		_, sites, _ := host.ParseSites(host.SplitHosts(values["sites"]))
 		values["sites"] = sites.Of(values["host"])
+		delete(values, "dnsName") // Only the certificate follows from it.
 	}
 	if strings.Contains(before["hosts"], ";") && strings.Contains(after["hosts"], ";") {
 		before["hosts"] = after["hosts"]

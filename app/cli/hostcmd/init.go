@@ -1,6 +1,7 @@
 package hostcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -45,7 +46,7 @@ func InitCommand(env cli.Env) cli.Command {
 The first host creates the cluster. To grow a single server, name that one first.
 For two data centres, name each host as HOST@SITE. The site with most hosts has the master.`,
 		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init -renew\n" +
-			"castor init mq0@east mq1@east mq2@west -promise first-site\n" +
+			"castor init mq0@east mq1@east mq2@west -promise first-site -name mq.example.com\n" +
 			"castor init mq0 mq1 mq2 -beside 'ns0:9876;ns1:9876'",
 		Run: func(ctx context.Context, args []string) error {
 			o, err := parseInit(args)
@@ -79,6 +80,10 @@ func parseInit(args []string) (o initOptions, err error) {
 			return errors.New(
 				"want an IP address of the hosts' network, without a port or a mask, as the floating IP of -address")
 		}
+		return nil
+	})
+	fs.Func("name", "one DNS `name` that leads gRPC clients to all hosts, for every certificate", func(s string) error {
+		o.settings["dnsName"] = s
 		return nil
 	})
 	cli.MapFlag(fs, "set", "a further setting of all hosts, as `key=value`", func(s string) error {
@@ -208,11 +213,18 @@ func (c *clusterFiles) instructions() string {
 	return b.String()
 }
 
-// forApplications says how to connect. abs is the folder.
+// forApplications says how to connect. abs is the folder. It names one endpoint, because the official gRPC clients
+// for Python and Node.js cannot use a list.
 func (c *clusterFiles) forApplications(abs string) string {
 	entries := c.options.hosts
 	if c.file.FloatingIP.IsValid() {
 		entries = []string{c.file.FloatingIP.String()}
+	}
+	endpoint := cmp.Or(c.file.DNSName, entries[0])
+	var warning string
+	if len(entries) > 1 && c.file.DNSName == "" {
+		warning = fmt.Sprintf("\nWarning: gRPC clients depend on the host %s, because not all of them can use a list.\n"+
+			"Give all hosts one DNS name, and repeat this command with -name NAME.\n", endpoint)
 	}
 	trust := "signed by an authority that the system trusts"
 	if c.shared[authorityFile] != nil {
@@ -225,8 +237,8 @@ For applications:
   gRPC endpoints  %s
   TLS             %s
   access key      %s, whose secret key is in %s; castor user create adds others
-`, c.file.NameServers(entries...), c.file.Endpoints(entries...), tls[c.file.TLSMode()], c.adminName,
-		filepath.Join(abs, adminFile))
+`, c.file.NameServers(entries...), c.file.Endpoints(endpoint), tls[c.file.TLSMode()], c.adminName,
+		filepath.Join(abs, adminFile)) + warning
 }
 
 // bracketed returns a host as scp needs it.

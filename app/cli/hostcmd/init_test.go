@@ -237,7 +237,7 @@ func TestCertificatesCoverWhatClientsConnectTo(t *testing.T) {
 		t.Error(err)
 	}
 	own := source.own(authorityFile)
-	check.Equal(t, "warnings", strings.Count(f.init("a b c"+own), "Warning"), 0)
+	check.Equal(t, "warnings", strings.Count(f.init("a b c"+own), "Warning: the certificate"), 0)
 	out := f.init("a b c -address 10.0.0.9" + strings.ReplaceAll(own, hostMark, "a"))
 	f.has(out, "of a does not cover 10.0.0.9.", "of b does not cover b or 10.0.0.9.")
 	f.has(f.init("a b c"), "of b does not cover")

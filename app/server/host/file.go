@@ -36,7 +36,7 @@ const (
 
 // ownKeys are the keys that no daemon has, or that the server takes in their place.
 var ownKeys = []string{
-	"host", "hosts", "addedHosts", "sites", "dataDir", "floatingIP", "controllerPort",
+	"host", "hosts", "addedHosts", "sites", "dataDir", "floatingIP", "dnsName", "controllerPort",
 	"metricsPromExporterPort", "metricsPromExporterHost",
 }
 
@@ -58,6 +58,7 @@ type File struct {
 	Added          bool       // addedHosts names Host, which therefore never creates a quorum.
 	DataDir        string     // It is absolute.
 	FloatingIP     netip.Addr // The zero value if there is none.
+	DNSName        string     // It leads gRPC clients to any of the hosts. It may be empty.
 	ControllerPort int
 	MetricsHost    string
 	MetricsPort    int
@@ -219,6 +220,9 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 			return p.Errorf("a floating IP needs three hosts or more, and must not be one of them")
 		}
 	}
+	if err := f.readDNSName(); err != nil {
+		return err
+	}
 	if p := f.own["dataDir"]; strings.ContainsAny(p.Value, `"'#$`) {
 		return p.Errorf("want a plain path; quotes, comments and variables would become part of the folder's name")
 	}
@@ -230,6 +234,20 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	}
 	f.MetricsPort, err = f.port("metricsPromExporterPort", 5557)
 	return err
+}
+
+func (f *File) readDNSName() error {
+	p := f.own["dnsName"]
+	if p.Value == "" {
+		return nil
+	}
+	_, notAddress := netip.ParseAddr(p.Value)
+	namesOneOfSeveral := f.Replicated() && HasHost(f.Hosts, p.Value)
+	if notAddress == nil || !netw.IsHost(p.Value) || namesOneOfSeveral {
+		return p.Errorf("want a DNS name that leads to all hosts, without a port")
+	}
+	f.DNSName = p.Value
+	return nil
 }
 
 func (f *File) port(key string, usual int) (int, error) {

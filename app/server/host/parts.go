@@ -57,8 +57,11 @@ func (f *File) ClientNames(host string) []string {
 	if f.FloatingIP.IsValid() {
 		names = append(names, f.FloatingIP.String())
 	}
-	if group, _, _ := net.SplitHostPort(f.groupAddress()); group != "" && !HasHost(names, group) {
-		names = append(names, group)
+	group, _, _ := net.SplitHostPort(f.groupAddress())
+	for _, name := range []string{group, f.DNSName} {
+		if name != "" && !HasHost(names, name) {
+			names = append(names, name)
+		}
 	}
 	return names
 }
