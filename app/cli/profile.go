@@ -88,6 +88,16 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 	return variables, warnings, nil
 }
 
+// ProfilePath returns the file of the profile that a tool may have read, without links, or "".
+func ProfilePath(getenv func(string) string) string {
+	path := cmp.Or(getenv(ProfileVariable), findProfile(getenv("HOME")))
+	if path == "" || path == "off" {
+		return ""
+	}
+	target, _ := filepath.EvalSymlinks(path) // A pipe has no such path.
+	return target
+}
+
 // findProfile returns the first of the usual files that this user can read, or "".
 func findProfile(home string) string {
 	paths := []string{filepath.Join(PackageDataDir, "profile")}

@@ -105,7 +105,25 @@ func (s *survey) hostsBeside(lost string) []string {
 			}
 		}
 	}
-	return nil
+	return s.furtherHostsBeside(lost)
+}
+
+// furtherHostsBeside returns the other hosts of a lost one's broker group, if castor server runs its master.
+func (s *survey) furtherHostsBeside(lost string) (hosts []string) {
+	i := slices.IndexFunc(s.brokers, func(b *brokerReport) bool { return adminclient.HostOf(b.Addr) == lost })
+	if i < 0 {
+		return nil
+	}
+	if master := s.electedMaster(s.brokers[i].Name); master == nil || !master.IsPartOfHost() {
+		return nil
+	}
+	for _, b := range s.brokers {
+		if host := adminclient.HostOf(b.Addr); b.Name == s.brokers[i].Name && host != lost {
+			hosts = append(hosts, host)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
 }
 
 // revivalOperands names a member that still has its log, and the zone if all running replicas of the quorum share one.

@@ -56,8 +56,8 @@ func TestAddCopiesEveryKind(t *testing.T) {
 		check.NoError(t, g.client.UpdateQuotas(t.Context(), g.addr["b"], quota))
 		g.commit("b", "billing", "Plain", 7)
 		before := g.differences()
-		out := g.add("b -dry-run -spread Keys", "dry run", "the passwords differ", "retryMaxTimes is 16 on b, 2000 on the others",
-			`"Keys": it has the order flag`)
+		out := g.add("b -dry-run -spread Keys", "dry run", "the passwords differ",
+			"retryMaxTimes is 16 on b, 2000 on the others", `"Keys": it has the order flag`)
 		check.Equal(t, "a password is shown", strings.Contains(out+before, "-secret"), false)
 		g.add("b", "nothing was changed", "give -yes")
 		g.expect(g.watch(t.Context(), "b", "n\n", nil), "nothing was changed")

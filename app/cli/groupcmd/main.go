@@ -39,6 +39,7 @@ type tool struct {
 	operands []string
 	stdin    io.Reader
 	stdout   io.Writer
+	profile  string // The path of the tools' profile, or empty.
 
 	ctx context.Context // It ends the wait for an answer.
 }
@@ -68,7 +69,10 @@ func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Co
 				return err
 			}
 		}
-		return run(ctx, &tool{client: client, operands: operands, stdin: env.Stdin, stdout: env.Stdout, ctx: ctx})
+		return run(ctx, &tool{
+			client: client, operands: operands, stdin: env.Stdin, stdout: env.Stdout, ctx: ctx,
+			profile: cli.ProfilePath(env.Getenv),
+		})
 	}
 	return c
 }

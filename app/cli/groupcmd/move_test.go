@@ -110,7 +110,9 @@ func (g *moving) watchMove(line, answers string, on map[string]func()) string {
 	cfg.Transport = g
 	out := &watcher{on: on}
 	ctx := g.t.Context()
-	err := run(ctx, &tool{adminclient.New(cfg), topics, strings.NewReader(answers), out, ctx})
+	err := run(ctx, &tool{
+		client: adminclient.New(cfg), operands: topics, stdin: strings.NewReader(answers), stdout: out, ctx: ctx,
+	})
 	return fmt.Sprint(out.String(), "error: ", err)
 }
 

@@ -40,7 +40,8 @@ func TestAddStopsAtSettingsThatItCannotCopy(t *testing.T) {
 		g := startGrowing(t, nil, "a", "b")
 		g.addr["c"] = g.AddBroker(testcluster.Keys{"brokerName": "c", "messageDelayLevel": "1s 2s"}).Addr
 		g.AwaitRoute("c")
-		g.setUp("updateTopic -b @a -t T", "updateTopic -b @b -t T", "updateBrokerConfig -b @a -k fileReservedTime -v 720")
+		g.setUp("updateTopic -b @a -t T", "updateTopic -b @b -t T",
+			"updateBrokerConfig -b @a -k fileReservedTime -v 720")
 		g.add("c -yes", `fileReservedTime is "720" on a, "72" on b`, "failed: nothing was changed")
 		g.add("c -yes -like a", `messageDelayLevel is "1s 2s" on c`, "failed: some settings cannot be copied")
 		check.Equal(t, "topic", g.topic("c", "T").TopicName, "")

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/planner"
 	"github.com/castor-mq/castor/app/admin/static"
 	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -34,9 +35,10 @@ type retireSurvey struct {
 	fitness    handover.Fitness
 	// light holds the group's LMQs and lite topics that have messages. The offsets of lite groups in
 	// these are added to those of the group and of its heirs.
-	light      map[string]bool
-	recalls    bool  // The group lets producers recall timers.
-	permission int32 // What brokerPermission and wipeWritePerm leave to the group.
+	light          map[string]bool
+	recalls        bool  // The group lets producers recall timers.
+	hasNameServers bool  // The hosts of the group run the cluster's name servers.
+	permission     int32 // What brokerPermission and wipeWritePerm leave to the group.
 }
 
 // retirePlan is what a run will do.
@@ -100,6 +102,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 			s.group = g
 			s.report = report
 			s.permission = int32(permission)
+			s.hasNameServers = hasNameServer(g.Addr, info)
 			s.recalls = info.Config["recallMessageEnable"] == "true"
 		case report.Retirement.Stage != adminext.Serving && !r.cancel:
 			return nil, fmt.Errorf("%s is being retired; finish or cancel that first", g.Name)
@@ -117,6 +120,15 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		return nil, err
 	}
 	return s, r.surveyLightQueues(ctx, s)
+}
+
+// hasNameServer reports whether the broker at addr is on one of the first hosts of castor init. Such a host does
+// not start without its broker.
+func hasNameServer(addr string, broker adminclient.BrokerState) bool {
+	isOwn := func(server string) bool { return adminclient.HostOf(server) == adminclient.HostOf(addr) }
+	isBeside := broker.Config["clusterAuthMode"] == "inbound" // It uses the name servers of another cluster.
+	nameServers := cluster.SplitAddrs(broker.Config["namesrvAddr"])
+	return broker.IsPartOfHost() && !isBeside && slices.ContainsFunc(nameServers, isOwn)
 }
 
 // movingTopics returns the topics whose keys move. They move once, when the group leaves the producers'
@@ -164,6 +176,10 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 				cmdline.Build("castor group add %s", name).String()+" puts the group back into fixed lists of queues")
 		}
 		return p, nil
+	}
+	if s.hasNameServers && p.stage == adminext.Serving {
+		return nil, fmt.Errorf("the hosts of %s run the name servers and controllers of all broker groups; "+
+			"retire another group, or move this one to other machines with castor host replace", name)
 	}
 	for _, heir := range s.heirs {
 		p.want.Heirs = append(p.want.Heirs, heir.Name)

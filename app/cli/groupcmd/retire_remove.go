@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/handover"
+	"github.com/castor-mq/castor/app/cli/hostcmd"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -136,7 +139,23 @@ func (r *retirement) retiredAlready(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	r.printf("%s is retired.\n", r.name)
-	return true, nil
+	return true, r.leaveFolder()
+}
+
+// leaveFolder takes the group's hosts out of the folder of castor init, if the tool has the profile in it.
+func (r *retirement) leaveFolder() error {
+	if r.profile == "" || r.dryRun {
+		return nil
+	}
+	hosts, err := hostcmd.RemoveGroup(r.profile, r.client.NameServers, r.name)
+	if err != nil {
+		return fmt.Errorf("take the hosts of %s out of the cluster's folder: %w; run the command again", r.name, err)
+	}
+	if len(hosts) > 0 {
+		r.printf("The folder %s no longer has the hosts %s. Disable castor on them.\n",
+			filepath.Dir(r.profile), strings.Join(hosts, ", "))
+	}
+	return nil
 }
 
 // noteTimers tells a later group of this name that it may get recalls of timers that are elsewhere.
@@ -167,7 +186,7 @@ func (r *retirement) remove(ctx context.Context, g *leavingGroup) error {
 		}
 	}
 	r.printf("%s is retired. Its brokers have stopped. No other broker group has its old messages.\n", r.name)
-	return nil
+	return r.leaveFolder()
 }
 
 // forget removes the group from the list that the remaining groups keep.

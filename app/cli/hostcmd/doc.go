@@ -3,7 +3,8 @@
 //
 // castor init completes all files in memory before it writes one, so a bad argument changes
 // nothing. Two clusters with the same secret and names must not arise. So the hosts that stay must
-// be a majority of the old and of the new list, and added hosts may only join a quorum.
+// be a majority of the old and of the new list, and added hosts may only join a quorum. The hosts
+// of a further broker group get the same secrets and settings, and use that quorum (groups.go).
 //
 // castor host drain is refused unless the other hosts have the replicas that sends need, a majority
 // of the controllers and a name server. castor host replace removes the old host only after the new

@@ -75,6 +75,14 @@ type clusterFiles struct {
 	warnings    []string
 	changed     []changedHost
 	hostsDiffer bool // The folder had other hosts.
+
+	// The other fields are about the further broker groups. Each of further has the hosts of one in its options.
+	groups  files
+	further []*clusterFiles
+	// named has the command line if that names a further broker group. Otherwise it is nil.
+	named            *initOptions
+	addedGroup       string // The name of that group, if it is new.
+	groupHostsDiffer bool   // That group had other hosts.
 }
 
 // changedHost is a host that must install its folder, with the argument of that script.
@@ -85,6 +93,13 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	c := &clusterFiles{options: o, hosts: map[string]files{}, warnings: o.warnings}
 	c.shared, err = readFiles(o.dir, sharedFiles()...)
 	if err != nil {
+		return nil, err
+	}
+	c.groups, err = readGroups(o.dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.chooseGroup(); err != nil {
 		return nil, err
 	}
 	former := c.shared[settingsFile]
@@ -100,13 +115,24 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	if err := c.planKey(former); err != nil {
 		return nil, err
 	}
-	c.planPriorities()
-	for _, name := range o.hosts {
-		if err := c.planHost(name, now); err != nil {
-			return nil, err
-		}
+	if err := c.planHosts(now); err != nil {
+		return nil, err
+	}
+	if err := c.planGroups(now); err != nil {
+		return nil, err
 	}
 	return c, c.planProfile()
+}
+
+// planHosts completes the folders of the hosts of one broker group.
+func (c *clusterFiles) planHosts(now time.Time) error {
+	c.planPriorities()
+	for _, name := range c.options.hosts {
+		if err := c.planHost(name, now); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readFiles leaves out the files that do not exist. It decodes all but the secret, whose bytes must stay the same.
@@ -218,8 +244,13 @@ func (c *clusterFiles) planSettings() (err error) {
 		return errors.New("the name servers of Apache cannot route to -address or groupAddress")
 	}
 	c.hostsDiffer = strings.Contains(before["hosts"], ";") && before["hosts"] != changes["hosts"]
-	for _, name := range slices.Backward(o.hosts) { // A value may suit one host and not the others.
-		c.file, err = host.Parse(filepath.Join(o.dir, settingsFile), "/etc/castor", c.settingsOf(name), "")
+	return c.parseHosts(filepath.Join(o.dir, settingsFile))
+}
+
+// parseHosts checks the file of each host, because a value may suit one and not the others. Errors name source.
+func (c *clusterFiles) parseHosts(source string) (err error) {
+	for _, name := range slices.Backward(c.options.hosts) {
+		c.file, err = host.Parse(source, "/etc/castor", c.settingsOf(name), "")
 		if err != nil {
 			return err
 		}
@@ -250,8 +281,8 @@ func checkSuccession(before, next []string) error {
 			kept[0])
 	case len(before) > 1 && 2*len(kept) <= max(len(before), len(next)):
 		return fmt.Errorf("the cluster has the hosts %s; name all hosts that stay, which must be a majority before "+
-			"and after, so replace many hosts in several steps; or give another -dir for a new cluster",
-			strings.Join(before, ", "))
+			"and after, so replace many hosts in several steps; or give -group for a further broker group, or "+
+			"another -dir for a new cluster", strings.Join(before, ", "))
 	}
 	return nil
 }
@@ -332,7 +363,7 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 	return nil
 }
 
-// sameSettings reports whether a host needs no new file. The hosts of a quorum learn of a replacement by themselves.
+// sameSettings reports whether a host needs no new file. Hosts learn of a replacement by themselves.
 func sameSettings(old, next []byte) bool {
 	before, _ := valuesOf(old) // A damaged file differs.
 	after, _ := valuesOf(next)
@@ -341,6 +372,7 @@ func sameSettings(old, next []byte) bool {
 		_, sites, _ := host.ParseSites(host.SplitHosts(values["sites"]))
 		values["sites"] = sites.Of(values["host"])
 		delete(values, "dnsName") // Only the certificate follows from it.
+		values["controllerHosts"] = fmt.Sprint(values["controllerHosts"] != "")
 	}
 	if strings.Contains(before["hosts"], ";") && strings.Contains(after["hosts"], ";") {
 		before["hosts"] = after["hosts"]
@@ -430,6 +462,12 @@ func (c *clusterFiles) write() error {
 	}
 	for name, folder := range c.hosts {
 		if err := writeFiles(filepath.Join(c.options.dir, name), folder); err != nil {
+			return err
+		}
+	}
+	if c.named != nil {
+		path := groupPath(c.options.dir, c.named.group)
+		if err := writeFiles(filepath.Dir(path), files{filepath.Base(path): c.groups[c.named.group]}); err != nil {
 			return err
 		}
 	}

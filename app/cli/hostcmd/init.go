@@ -23,6 +23,7 @@ import (
 type initOptions struct {
 	dir      string
 	hosts    []string
+	group    string     // The broker group of the hosts, or empty.
 	sites    host.Sites // Those that the command line names.
 	promise  string
 	address  netip.Addr // The zero value keeps the one that the folder has.
@@ -44,8 +45,10 @@ func InitCommand(env cli.Env) cli.Command {
 		Name: "init", Operands: "[HOST]...", Brief: "write the files of a protected cluster, one folder for each host",
 		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
 The first host creates the cluster. To grow a single server, name that one first.
+To add a broker group, name its new hosts and give -group. Each run names the hosts of one broker group.
 For two data centres, name each host as HOST@SITE. The site with most hosts has the master.`,
 		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init -renew\n" +
+			"castor init mq3 mq4 mq5 -group broker-b\n" +
 			"castor init mq0@east mq1@east mq2@west -promise first-site -name mq.example.com\n" +
 			"castor init mq0 mq1 mq2 -beside 'ns0:9876;ns1:9876'",
 		Run: func(ctx context.Context, args []string) error {
@@ -74,6 +77,7 @@ func parseInit(args []string) (o initOptions, err error) {
 	o.settings = map[string]string{}
 	fs := flag.NewFlagSet("castor init", flag.ContinueOnError)
 	fs.StringVar(&o.dir, "dir", "cluster", "the `folder` to write")
+	fs.StringVar(&o.group, "group", "", "the `name` of a further broker group, which these hosts run")
 	fs.Func("address", "a free `IP` of the hosts' network, which moves to a ready host", func(s string) error {
 		o.address, err = netip.ParseAddr(s)
 		if err != nil || !o.address.IsGlobalUnicast() || o.address.Zone() != "" {
@@ -86,10 +90,11 @@ func parseInit(args []string) (o initOptions, err error) {
 		o.settings["dnsName"] = s
 		return nil
 	})
-	cli.MapFlag(fs, "set", "a further setting of all hosts, as `key=value`", func(s string) error {
+	cli.MapFlag(fs, "set", "a further setting of the hosts, as `key=value`", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
-		if !ok || slices.Contains([]string{"", "host", "hosts", "sites", "brokerIP2", "broker.brokerIP2"}, key) {
-			return errors.New("want key=value, for any setting but host, hosts, sites and brokerIP2")
+		derived := []string{"", "host", "hosts", "controllerHosts", "sites", "brokerIP2", "broker.brokerIP2"}
+		if !ok || slices.Contains(derived, key) {
+			return errors.New("want key=value, for any setting but host, hosts, sites, controllerHosts and brokerIP2")
 		}
 		o.settings[key] = value
 		return nil
@@ -163,9 +168,19 @@ func (o *initOptions) check() error {
 		return errors.New("-ca needs -cert and -key")
 	case o.renew && o.cert != "":
 		return errors.New("-cert replaces the certificates by itself; leave -renew out")
+	case o.group != "" && !groupName.MatchString(o.group):
+		return fmt.Errorf("-group needs a name of letters, digits and any of _.-, not %.80q", o.group)
+	case o.group != "" && o.beside != "":
+		return errors.New("-beside is for the first hosts; a further broker group gets their name servers")
 	}
+	return o.checkFolders()
+}
+
+// checkFolders fails for a host whose folder would not be one of its own within the cluster's.
+func (o *initOptions) checkFolders() error {
 	for _, h := range o.hosts {
-		if slices.Contains(sharedFiles(), h) || !filepath.IsLocal(h) || strings.ContainsAny(h[:1], ".-") {
+		isTaken := slices.Contains(sharedFiles(), h) || h == groupsFolder
+		if isTaken || !filepath.IsLocal(h) || strings.ContainsAny(h[:1], ".-") {
 			return fmt.Errorf("%q cannot be the name of a host's folder; use another name of that host", h)
 		}
 	}
@@ -186,15 +201,20 @@ func (c *clusterFiles) instructions() string {
 		fmt.Fprintf(&b, "  %v && %v\n", cmdline.Build("scp -r %s %s:", filepath.Join(dir, h.name), bracketed(h.name)),
 			cmdline.Build("ssh %s sudo %s/install", h.name, h.name).With(h.argument))
 	}
-	if c.hostsDiffer {
+	if c.hostsDiffer || c.groupHostsDiffer {
 		b.WriteString("\nA running cluster takes an added host by itself, " +
-			"and a replacement with castor host replace OLD NEW.\n" +
-			"New hosts only join a cluster. If none has run yet, repeat this command with -set addedHosts=\n")
+			"and a replacement with castor host replace OLD NEW.\n")
+	}
+	if c.hostsDiffer {
+		b.WriteString("New hosts only join a cluster. If none has run yet, repeat this command with -set addedHosts=\n")
 	}
 	b.WriteString(c.describeSites())
 	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
 	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  %v\n  castor status -wait 2m\n",
 		cmdline.Build("export %s=%s", cli.ProfileVariable, filepath.Join(abs, profileFile)))
+	if c.addedGroup != "" {
+		fmt.Fprintf(&b, "  %v\n", cmdline.Build("castor group add %s", c.addedGroup))
+	}
 	if c.isBeside() {
 		b.WriteString(besideInstructions(c.settings, c.shared[authorityKeyFile] != nil && c.options.cert == ""))
 	} else {
@@ -203,11 +223,13 @@ func (c *clusterFiles) instructions() string {
 	for _, warning := range c.warnings {
 		fmt.Fprintf(&b, "\nWarning: %s\n", warning)
 	}
-	for _, h := range c.options.hosts {
-		if names := c.uncovered(h); len(names) > 0 {
-			fmt.Fprintf(&b, "\nWarning: the certificate of %s does not cover %s.\n"+
-				"Clients that check names, such as gRPC clients, fail there, and castor status does not notice.\n",
-				h, strings.Join(names, " or "))
+	for _, group := range append([]*clusterFiles{c}, c.further...) {
+		for _, h := range group.options.hosts {
+			if names := group.uncovered(h); len(names) > 0 {
+				fmt.Fprintf(&b, "\nWarning: the certificate of %s does not cover %s.\n"+
+					"Clients that check names, such as gRPC clients, fail there, and castor status does not notice.\n",
+					h, strings.Join(names, " or "))
+			}
 		}
 	}
 	return b.String()
@@ -223,7 +245,7 @@ func (c *clusterFiles) forApplications(abs string) string {
 	endpoint := cmp.Or(c.file.DNSName, entries[0])
 	var warning string
 	if len(entries) > 1 && c.file.DNSName == "" {
-		warning = fmt.Sprintf("\nWarning: gRPC clients depend on the host %s, because not all of them can use a list.\n"+
+		warning = fmt.Sprintf("\nWarning: gRPC clients depend on the host %s, because some cannot use a list.\n"+
 			"Give all hosts one DNS name, and repeat this command with -name NAME.\n", endpoint)
 	}
 	trust := "signed by an authority that the system trusts"

@@ -148,7 +148,8 @@ func (v view) checkUnlisted(old string) error {
 	isOld := func(addr string) bool { return isOn(addr, old) }
 	for _, g := range v.Groups {
 		for _, r := range g.Replicas {
-			if r.State.IsPartOfHost() && slices.ContainsFunc(cluster.SplitAddrs(r.State.Config["controllerAddr"]), isOld) {
+			controllers := cluster.SplitAddrs(r.State.Config["controllerAddr"])
+			if r.State.IsPartOfHost() && slices.ContainsFunc(controllers, isOld) {
 				return fmt.Errorf("the broker %s still lists %s", r.Addr, old)
 			}
 		}

@@ -68,8 +68,12 @@ func (f *File) isOpenContainer() bool {
 // readyLine says where clients connect.
 func (f *File) readyLine() string {
 	if f.clientHost == "" {
+		names := []string{f.Host}
+		if f.isFurther() {
+			names = f.learnedHosts()
+		}
 		return fmt.Sprintf("castor server is ready: name server %s, gRPC endpoint %s, data in %s",
-			f.value(Broker, "namesrvAddr", f.NameServers(f.Host)), f.Endpoints(f.Host), f.DataDir)
+			f.value(Broker, "namesrvAddr", f.NameServers(names...)), f.Endpoints(f.Host), f.DataDir)
 	}
 	line := fmt.Sprintf("castor server is ready: name server %s, gRPC endpoint %s, console http://%s, data in %s",
 		net.JoinHostPort(f.clientHost, "9876"), f.Endpoints(f.clientHost), net.JoinHostPort(f.clientHost, "8082"),

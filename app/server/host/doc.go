@@ -20,15 +20,18 @@
 // of a host needs no edit on the others. A host joins by itself while the quorum is smaller than its
 // list, as after a revival. Until then the hosts that the revival has left out stay in the others' lists.
 //
+// The hosts of a further broker group run no name server and no controller. Their files name the first
+// hosts as controllerHosts, whose changes they follow too.
+//
 // # Invariants
 //
-//   - The list of hosts that the parts get always contains this host.
+//   - The list of hosts that the parts get contains this host, unless it is a further one.
 //   - An empty broker creates the broker group only on the first host of the file, which may bring
 //     the store of a single server. The others wait until the group has had a master (awaitGroup).
 //   - A host never creates a quorum if it is in addedHosts, or has dropped the log of a former quorum:
 //     its controller gets controllerJoinOnly.
 //   - The server never removes a store. Only castor site rejoin does, after it has saved the messages.
-//   - A host that was a member stops once a leading controller no longer lists it, and it does not
+//   - A host that was a member stops once a leading controller no longer lists it or its replica, and it does not
 //     start as a single server (replaced.go).
 //   - A setting that was changed at run time survives restarts until the host's file changes the
 //     same setting (keepChanges).
@@ -44,6 +47,7 @@
 //	process.go   running one part
 //	report.go    what the service manager is told
 //	quorum.go    following the quorum, and waiting for the broker group
+//	further.go   the host of a further broker group
 //	replaced.go  refusing a host whose data does not fit the cluster
 //	rejoin.go    joining a quorum, and leaving the one that a revival has ended
 //	sites.go     the site of each host (pure)

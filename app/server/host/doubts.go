@@ -53,7 +53,7 @@ func (f *File) doubt(s cli.Setting) error {
 		if derivedFrom[key] == "" || f.given[part][key].Line != s.Line {
 			continue
 		}
-		derived := f.derived(part, slices.Clone(f.Hosts))[key]
+		derived := f.derived(part, slices.Clone(f.quorumHosts()))[key]
 		if derived == "" && key == "enableControllerMode" {
 			derived = "false"
 		}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -90,7 +91,7 @@ func (s *Server) ready(ctx context.Context) error {
 	if s.stopping.Load() {
 		return errors.New("not ready: stopping")
 	}
-	names := []string{Namesrv, Broker, Proxy}
+	names := slices.DeleteFunc([]string{Namesrv, Broker, Proxy}, func(name string) bool { return s.part(name) == nil })
 	errs := make([]error, len(names))
 	var probes sync.WaitGroup
 	for i, name := range names {

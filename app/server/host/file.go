@@ -36,7 +36,7 @@ const (
 
 // ownKeys are the keys that no daemon has, or that the server takes in their place.
 var ownKeys = []string{
-	"host", "hosts", "addedHosts", "sites", "dataDir", "floatingIP", "dnsName", "controllerPort",
+	"host", "hosts", "addedHosts", "controllerHosts", "sites", "dataDir", "floatingIP", "dnsName", "controllerPort",
 	"metricsPromExporterPort", "metricsPromExporterHost",
 }
 
@@ -54,15 +54,17 @@ func components() map[string]conf.Component {
 type File struct {
 	Host string
 	// Invariant: Hosts contains Host, and passes CheckHosts.
-	Hosts          []string
-	Added          bool       // addedHosts names Host, which therefore never creates a quorum.
-	DataDir        string     // It is absolute.
-	FloatingIP     netip.Addr // The zero value if there is none.
-	DNSName        string     // It leads gRPC clients to any of the hosts. It may be empty.
-	ControllerPort int
-	MetricsHost    string
-	MetricsPort    int
-	Warnings       []string
+	Hosts []string
+	// ControllerHosts is empty unless this is a further host. Invariant: it has none of Hosts.
+	ControllerHosts []string
+	Added           bool       // addedHosts names Host, which therefore never creates a quorum.
+	DataDir         string     // It is absolute.
+	FloatingIP      netip.Addr // The zero value if there is none.
+	DNSName         string     // It leads gRPC clients to any of the hosts. It may be empty.
+	ControllerPort  int
+	MetricsHost     string
+	MetricsPort     int
+	Warnings        []string
 
 	name  string // For errors.
 	dir   string // Relative paths refer to it.
@@ -207,7 +209,7 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	if !slices.Contains(f.Hosts, f.Host) {
 		return list.Errorf("the list of hosts lacks this host, %s", f.Host)
 	}
-	if err := f.readSites(); err != nil {
+	if err := cmp.Or(f.readControllerHosts(), f.readSites()); err != nil {
 		return err
 	}
 	f.Added = HasHost(SplitHosts(f.own["addedHosts"].Value), f.Host)

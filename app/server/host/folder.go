@@ -157,13 +157,14 @@ func (f *File) writeProfile(broker *conf.Broker, hosts []string) error {
 func (f *File) learnedHosts() []string {
 	saved, _ := readKeys(f.partPath("hosts")) // The quorum reports them again.
 	hosts := SplitHosts(saved["learned"])
-	if saved["configured"] != strings.Join(f.Hosts, ";") || !slices.Contains(hosts, f.Host) {
-		return f.Hosts
+	hasOwnPlace := f.isFurther() || slices.Contains(hosts, f.Host)
+	if saved["configured"] != strings.Join(f.quorumHosts(), ";") || len(hosts) == 0 || !hasOwnPlace {
+		return f.quorumHosts()
 	}
 	return hosts
 }
 
 func (f *File) saveHosts(hosts []string) error {
 	return writeKeys(f.partPath("hosts"),
-		keys{"configured": strings.Join(f.Hosts, ";"), "learned": strings.Join(hosts, ";")})
+		keys{"configured": strings.Join(f.quorumHosts(), ";"), "learned": strings.Join(hosts, ";")})
 }

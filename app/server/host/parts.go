@@ -27,8 +27,11 @@ func (f *File) Replicated() bool { return len(f.Hosts) > 1 }
 // parts returns the parts that run on the host.
 func (f *File) parts() []string {
 	return slices.DeleteFunc([]string{Namesrv, Controller, Broker, Proxy, Console}, func(part string) bool {
-		if part == Controller {
-			return !f.Replicated()
+		switch part {
+		case Namesrv:
+			return f.isFurther()
+		case Controller:
+			return f.isFurther() || !f.Replicated()
 		}
 		return part == Console && f.value(Console, "listen", "") == off
 	})
@@ -111,7 +114,8 @@ func join(hosts []string, port string) string {
 	return strings.Join(addrs, ";")
 }
 
-// keys returns the settings of a part in a cluster of the given hosts. The file overrides what is derived.
+// keys returns the settings of a part, if the given hosts run the name servers and controllers. The file overrides
+// what is derived.
 func (f *File) keys(part string, hosts []string) keys {
 	all := f.derived(part, slices.Sorted(slices.Values(hosts)))
 	for key, p := range f.given[part] {
@@ -155,10 +159,12 @@ func (f *File) derived(part string, hosts []string) keys {
 		maps.Copy(all, f.derivedForBroker(hosts))
 	case Proxy:
 		name := f.value(Broker, "brokerClusterName", "DefaultCluster")
-		others := slices.DeleteFunc(hosts, func(h string) bool { return h == f.Host })
+		if own := slices.Index(hosts, f.Host); own >= 0 { // It asks the name server of its own host first.
+			hosts = slices.Concat(hosts[own:own+1], hosts[:own], hosts[own+1:])
+		}
 		maps.Copy(all, keys{
 			"rocketMQClusterName": name, "proxyClusterName": name, "proxyName": f.Host,
-			"namesrvAddr":        f.NameServers(append([]string{f.Host}, others...)...),
+			"namesrvAddr":        f.NameServers(hosts...),
 			"remotingListenPort": "-1", // The port of gRPC serves both protocols.
 		})
 		if f.given[Proxy]["maxMessageSize"].Key == "maxMessageSize" { // Without a prefix, it is the cluster's limit.
@@ -205,6 +211,9 @@ func (f *File) derivedForBroker(hosts []string) keys {
 func (f *File) checkValues() error {
 	_, namesrvErr := load[conf.Namesrv](f, Namesrv)
 	_, controllerErr := load[conf.Controller](f, Controller)
+	if f.isFurther() {
+		controllerErr = nil // This host is none of its peers.
+	}
 	_, brokerErr := load[conf.Broker](f, Broker)
 	_, proxyErr := load[conf.Proxy](f, Proxy)
 	if err := cmp.Or(namesrvErr, controllerErr, brokerErr, proxyErr); err != nil {
@@ -226,7 +235,7 @@ func (f *File) checkValues() error {
 
 // load returns the configuration that the file gives a part. An error names the line of a bad value.
 func load[T any, P conf.Of[T]](f *File, part string) (*T, error) {
-	cfg, _, err := conf.Load[T, P]("", f.keys(part, f.Hosts), nil)
+	cfg, _, err := conf.Load[T, P]("", f.keys(part, f.quorumHosts()), nil)
 	if bad, ok := errors.AsType[*conf.ValueError](err); ok && f.given[part][bad.Key].Line > 0 {
 		return nil, f.given[part][bad.Key].Errorf("want %s", bad.Want)
 	}

@@ -75,7 +75,8 @@ var errMistake = errors.New("correct this host's setup")
 
 // keepRunning runs a part until ctx ends, and starts it again whenever it exits. It fails if a
 // mistake keeps the part from its first start. After that, a mistake does not end the host, because
-// the quorum would then lose a controller together with a broker.
+// the quorum would then lose a controller together with a broker. A further host has no controller, and
+// ends with a broker that cannot start, as after the retirement of its broker group.
 func (s *Server) keepRunning(ctx context.Context, p *part) error {
 	for pause := minPause; ctx.Err() == nil; {
 		run, end := context.WithCancel(ctx)
@@ -89,7 +90,9 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 		if asked {
 			continue
 		}
-		if errors.Is(err, errMistake) && !p.hasServed.Load() {
+		endsHost := s.file.isFurther() && p.name == Broker
+		endsHost = endsHost || !p.hasServed.Load()
+		if errors.Is(err, errMistake) && endsHost {
 			return err
 		}
 		p.failure.Store(new(cmp.Or(err, errors.New(
@@ -167,6 +170,9 @@ func (s *Server) arguments(name string) ([]string, error) {
 			args = append(args, "-"+flag+"="+flags[flag])
 		}
 		return args, nil
+	}
+	if name == Proxy {
+		s.proxyHosts.Store(&hosts)
 	}
 	if name == Controller && s.forgetsQuorum.Swap(false) {
 		if err := s.file.ForgetQuorum(); err != nil {

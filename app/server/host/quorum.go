@@ -28,7 +28,7 @@ const (
 	noticePolls = 50
 )
 
-// knownHosts returns the hosts of the cluster. The caller must not modify them.
+// knownHosts returns the hosts that run name servers and controllers. The caller must not modify them.
 func (s *Server) knownHosts() []string { return *s.hosts.Load() }
 
 // connect returns a client with the broker's credentials. It reads their files, which may have been replaced.
@@ -95,18 +95,23 @@ func (s *Server) followQuorum(ctx context.Context) (replaced error) {
 			replaced = s.checkNotReplaced(ctx, c)
 			return replaced != nil, view.Err
 		}
-		for _, h := range s.knownHosts() { // The cluster still has the hosts that a revival has left out.
-			if len(view.Members()) < len(f.Hosts) && f.excludedBy(view, h) {
-				hosts = append(hosts, h)
-			}
-		}
-		slices.Sort(hosts)
 		if err := f.recordMembership(); err != nil {
 			return false, err
 		}
-		return false, s.applyHosts(ctx, c, hosts)
+		return false, s.applyHosts(ctx, c, s.withExcluded(hosts, view))
 	})
 	return replaced
+}
+
+// withExcluded adds to the hosts of a quorum those that a revival has left out, which the cluster still has.
+func (s *Server) withExcluded(hosts []string, view cluster.Controller) []string {
+	for _, h := range s.knownHosts() {
+		if len(view.Members()) < len(s.file.quorumHosts()) && s.file.excludedBy(view, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	slices.Sort(hosts)
+	return hosts
 }
 
 // hostsOf is membersOf for a view that is current and has this host, and nil otherwise.
@@ -133,11 +138,12 @@ func (f *File) membersOf(view cluster.Controller) (hosts []string) {
 
 // applyHosts gives a sorted list to the parts. It does so again from time to time, because an attempt with an
 // earlier list may have failed halfway, and a slow broker may carry out its request late. The proxy needs
-// only the name server of its own host, and gets the list at its next start.
+// only one name server, and gets the list at its next start.
 func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []string) error {
 	f := s.file
 	if invariant.Enabled {
-		invariant.Check(slices.Contains(hosts, f.Host), "the hosts %v lack this one, %s", hosts, f.Host)
+		invariant.Check(f.isFurther() || slices.Contains(hosts, f.Host),
+			"the hosts %v lack this one, %s", hosts, f.Host)
 	}
 	isKnown := slices.Equal(hosts, slices.Sorted(slices.Values(s.knownHosts())))
 	if isKnown && time.Since(s.applied) < listCheck {
@@ -153,6 +159,7 @@ func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []
 		if console := s.part(Console); console != nil {
 			console.restart()
 		}
+		s.renewProxy(hosts)
 	}
 	if !s.part(Broker).serves.Load() {
 		return nil // A later call corrects what it has started with.

@@ -33,7 +33,6 @@ func (s *Server) checkNotReplaced(ctx context.Context, c *adminclient.Client) er
 	if err != nil && !isJoiner {
 		return nil //nolint:nilerr // The host is not known to have been a member.
 	}
-	replaced := f.Host + " was replaced"
 	for _, view := range s.surveyQuorum(ctx, c) {
 		switch hosts := f.membersOf(view); {
 		case !view.IsLeader || hosts == nil:
@@ -46,13 +45,26 @@ func (s *Server) checkNotReplaced(ctx context.Context, c *adminclient.Client) er
 		case f.excludedBy(view, f.Host):
 			return s.leaveOldQuorum(ctx, c, view)
 		default:
-			err := fmt.Errorf("%s, and the cluster's hosts are now %v; disable castor here, or empty %s "+
-				"to use this as a new host", replaced, hosts, f.DataDir)
-			return errors.Join(err, WritePrivate(f.memberPath(), []byte(err.Error())))
+			return f.recordReplacement("the cluster's hosts", hosts)
 		}
 	}
-	if strings.HasPrefix(string(last), replaced) {
-		return errors.New(string(last))
+	return f.replacementIn(last)
+}
+
+// replacedMark begins the file at memberPath of a host that was replaced.
+func (f *File) replacedMark() string { return f.Host + " was replaced" }
+
+// recordReplacement returns the error with which a replaced host stops, and keeps it for the later starts.
+func (f *File) recordReplacement(what string, hosts []string) error {
+	err := fmt.Errorf("%s, and %s are now %v; disable castor here, or empty %s to use this as a new host",
+		f.replacedMark(), what, hosts, f.DataDir)
+	return errors.Join(err, WritePrivate(f.memberPath(), []byte(err.Error())))
+}
+
+// replacementIn returns the error that recordReplacement has kept in the file at memberPath, or nil.
+func (f *File) replacementIn(text []byte) error {
+	if strings.HasPrefix(string(text), f.replacedMark()) {
+		return errors.New(string(text))
 	}
 	return nil
 }
@@ -92,5 +104,9 @@ func (s *Server) checkAtStart(ctx context.Context) error {
 		return err
 	}
 	defer closeAll()
+	if s.file.isFurther() {
+		leader, _ := s.findLeader(ctx, client) // The controllers' hosts may start later.
+		return s.checkPlaceInGroup(ctx, client, leader)
+	}
 	return s.checkNotReplaced(ctx, client)
 }

@@ -20,7 +20,11 @@ func IsFile(path string) bool {
 // Broker returns the configuration of the host's broker, with the controllers that the host has last learned.
 func (f *File) Broker() (*conf.Broker, error) {
 	learned := *f
-	learned.Hosts = f.learnedHosts()
+	if f.isFurther() {
+		learned.ControllerHosts = f.learnedHosts()
+	} else {
+		learned.Hosts = f.learnedHosts()
+	}
 	return load[conf.Broker](&learned, Broker)
 }
 
@@ -33,7 +37,7 @@ func (f *File) BrokerToRestore() (*conf.Broker, error) {
 	hasFounders := !f.Added && 2*len(added) < len(f.Hosts)
 	switch {
 	case isNew && f.Host != f.Hosts[0]:
-		return nil, fmt.Errorf("the first host %s creates the cluster, and would do so without this store; "+
+		return nil, fmt.Errorf("the first host %s creates the broker group, and would do so without this store; "+
 			"restore the backup there", f.Hosts[0])
 	case isNew && !hasFounders:
 		return nil, fmt.Errorf("the hosts %v only join a running cluster; "+

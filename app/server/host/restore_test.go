@@ -20,7 +20,9 @@ func TestABackupIsRestoredOnlyWhereTheClusterBeginsWithIt(t *testing.T) {
 		{text: "hosts=a;b;c\nhost=a"},
 		{text: "hosts=a;b;c\nhost=a\naddedHosts=c"},
 		{text: "hosts=a;b;c\nhost=b", wasMember: true},
-		{text: "hosts=a;b;c\nhost=b", refusal: "a creates the cluster"},
+		{text: "hosts=a;b;c\nhost=b", refusal: "a creates the broker group"},
+		{text: "hosts=d;e;f\nhost=d\ncontrollerHosts=a;b;c\nbrokerName=second"},
+		{text: "hosts=d;e;f\nhost=e\ncontrollerHosts=a;b;c\nbrokerName=second", refusal: "d creates"},
 		{text: "hosts=a;b;c\nhost=a\naddedHosts=a", refusal: "-set addedHosts="},
 		{text: "hosts=a;b;c\nhost=a\naddedHosts=b;c", refusal: "-set addedHosts="},
 	} {

@@ -54,6 +54,8 @@ type Server struct {
 
 	stopping atomic.Bool
 	hosts    atomic.Pointer[[]string] // See knownHosts.
+	// proxyHosts is what knownHosts was at the last start of the proxy.
+	proxyHosts atomic.Pointer[[]string]
 	// forgetsQuorum makes the next start of the controller begin without a log.
 	forgetsQuorum atomic.Bool
 	// applied is when all parts were last seen to have knownHosts, or the zero time. Only applyHosts uses it.
@@ -219,7 +221,9 @@ func (s *Server) runParts(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	var wasReady bool
 	watchers.Go(func() { wasReady = s.announce(ctx) })
-	if s.file.Replicated() {
+	if s.file.isFurther() {
+		watchers.Go(func() { endWith(s.followControllerHosts(ctx)) })
+	} else if s.file.Replicated() {
 		watchers.Go(func() { endWith(s.followQuorum(ctx)) })
 	}
 	if service.Managed() {
@@ -240,14 +244,21 @@ func (s *Server) runParts(ctx context.Context) error {
 }
 
 // awaitTurn delays the first start of a broker or proxy until the name server answers. Otherwise
-// the part would fail at first, and lose time in the pauses between its attempts.
+// the part would fail at first, and lose time in the pauses between its attempts. The proxy of a further
+// host waits for the broker instead, so that a host whose broker group is retired takes no clients.
 func (s *Server) awaitTurn(ctx context.Context, name string) {
 	if name != Broker && name != Proxy {
 		return
 	}
 	limited, cancel := context.WithTimeout(ctx, maxPause)
 	defer cancel()
-	_ = clock.Retry(limited, readyPoll/5, func() error { return s.part(Namesrv).probe(limited, "/livez") })
+	awaited := s.part(Namesrv)
+	if s.file.isFurther() && name == Proxy {
+		awaited = s.part(Broker)
+	}
+	if awaited != nil {
+		_ = clock.Retry(limited, readyPoll/5, func() error { return awaited.probe(limited, "/livez") })
+	}
 	if name == Broker && s.file.Replicated() {
 		s.awaitGroup(ctx)
 	}
