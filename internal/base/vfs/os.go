@@ -141,12 +141,18 @@ func (o osWithPerm) Create(path string) (File, error) {
 }
 
 // osFile is a File of the kernel.
-// slowSync is the time of a sync from which the file's writes and syncs give their processor away.
-const slowSync = 5 * time.Millisecond
-
 type osFile struct {
-	f           *os.File
-	syncsSlowly atomic.Bool
+	f *os.File
+	// syncsSlowly makes the file's writes and syncs give their processor away, which costs each a switch of threads.
+	syncsSlowly   atomic.Bool
+	unsyncedBytes atomic.Int64
+}
+
+// isSlowSync reports whether a sync has taken longer than its bytes explain. A healthy disk also takes long
+// for much data, but the process is then busy, and the runtime notices a blocked call at once.
+func isSlowSync(took time.Duration, bytes int64) bool {
+	const latency, timePerByte = 5 * time.Millisecond, 40 * time.Nanosecond
+	return took >= latency+time.Duration(bytes)*timePerByte
 }
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error) { return o.f.ReadAt(p, off) }
@@ -184,6 +190,7 @@ func (o *osFile) ReadOnce(p []byte, off int64) (int, error) {
 }
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {
+	o.unsyncedBytes.Add(int64(len(p)))
 	if o.syncsSlowly.Load() && len(p) > 0 { // A write waits for the disk while the inode is being committed.
 		written := 0
 		err := withFd(o.f, func(fd int) (err error) {
@@ -220,9 +227,10 @@ func (o *osFile) SyncData() error {
 	if o.syncsSlowly.Load() {
 		sync = slowFdatasync
 	}
+	bytes := o.unsyncedBytes.Swap(0)
 	start := time.Now()
 	err := withFd(o.f, sync)
-	o.syncsSlowly.Store(time.Since(start) >= slowSync)
+	o.syncsSlowly.Store(isSlowSync(time.Since(start), bytes))
 	return pathError(OpSyncData, o.f.Name(), err)
 }
 

@@ -4,7 +4,24 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 )
+
+func TestASyncIsSlowOnlyIfItsBytesDoNotExplainItsTime(t *testing.T) {
+	for _, c := range []struct {
+		took  time.Duration
+		bytes int64
+		want  bool
+	}{
+		{time.Millisecond, 1 << 10, false},
+		{50 * time.Millisecond, 16 << 10, true},
+		{200 * time.Millisecond, 50 << 20, false},
+	} {
+		if got := isSlowSync(c.took, c.bytes); got != c.want {
+			t.Errorf("%v for %d bytes: got %t", c.took, c.bytes, got)
+		}
+	}
+}
 
 func TestFileOfASlowDiskWritesAndSyncs(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
