@@ -18,7 +18,9 @@ func TestARestoredBackupIsReportedAsALossUntilItIsDismissed(t *testing.T) {
 				old.client.send("T", 0, "kept")
 				keys := map[string]string{"storePathRootDir": restoredStore(t, old, func() {})}
 				if topology == "controllers" {
-					keys["enableControllerMode"], keys["controllerAddr"], keys["haListenPort"] = "true", startController(t), "0"
+					keys["enableControllerMode"] = "true"
+					keys["controllerAddr"] = startController(t)
+					keys["haListenPort"] = "0"
 				}
 				b := startBroker(t, keys)
 				isReported := func(b *testBroker) bool {

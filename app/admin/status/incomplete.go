@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
@@ -35,10 +36,12 @@ func (s *Status) Incomplete() error {
 	if absent != nil {
 		return errors.New("some servers of the cluster are not in service: " + strings.Join(absent, ", "))
 	}
-	// Critical alerts are sorted first. One is named only if there is no problem, which says more.
-	hasCriticalAlert := len(s.Alerts) > 0 && s.Alerts[0].Severity == alertrule.Critical
-	if s.Healthy && hasCriticalAlert {
-		return errors.New(s.Alerts[0].Summary.Text)
+	for _, a := range s.Alerts {
+		// The report of a past loss, as after a restoration, lasts until it is dismissed, so no wait would end it.
+		isAwaited := a.Severity == alertrule.Critical && a.Name != adminext.UncleanElection
+		if s.Healthy && isAwaited { // A problem says more.
+			return errors.New(a.Summary.Text)
+		}
 	}
 	return s.Err()
 }

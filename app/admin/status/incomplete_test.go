@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
@@ -33,6 +34,7 @@ func TestAHealthyClusterIsIncompleteWithoutAnyOfItsServers(t *testing.T) {
 			s.Alerts = []Alert{{Severity: alertrule.Critical, Summary: Reason{Text: "grave"}}}
 		}},
 		{"<nil>", func(s *Status) { s.Alerts = []Alert{{Severity: alertrule.Warning}} }},
+		{"<nil>", func(s *Status) { s.Alerts = []Alert{{Severity: alertrule.Critical, Name: adminext.UncleanElection}} }},
 		{"no master", func(s *Status) { s.Healthy, s.Problems = false, []Reason{{Text: "no master"}} }},
 	} {
 		s := &Status{
