@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"crypto/hkdf"
 	"crypto/pbkdf2"
 	"crypto/sha256"
@@ -67,12 +68,12 @@ func (f *File) firstKey(broker *conf.Broker) ([]byte, error) {
 		}
 		return DeriveKey(secrets)
 	}
-	inner, err := auth.ParseCredentials(broker.InnerClientAuthenticationCredentials)
-	if isContainer := f.clientHost != ""; err != nil || !isContainer || inner.SecretKey == "" {
+	user, err := auth.ParseCredentials(cmp.Or(broker.InnerClientAuthenticationCredentials, broker.InitAuthenticationUser))
+	if isContainer := f.clientHost != ""; err != nil || !isContainer || user.SecretKey == "" {
 		return nil, err
 	}
 	// The salt is not random, so that a new volume gets the key of the old one's backups.
-	salt := []byte(keyPurpose + " " + inner.AccessKey)
-	key, err := pbkdf2.Key(sha256.New, inner.SecretKey, salt, passwordRounds, sha256.Size)
+	salt := []byte(keyPurpose + " " + user.AccessKey)
+	key, err := pbkdf2.Key(sha256.New, user.SecretKey, salt, passwordRounds, sha256.Size)
 	return fmt.Appendf(nil, "%x\n", key), err
 }

@@ -45,8 +45,9 @@ func TestHostsOfAnEarlierInitAgreeOnAKey(t *testing.T) {
 }
 
 func TestAContainerWithUsersGetsAKey(t *testing.T) {
-	start := func(inner string) string {
-		env := map[string]string{"HOME": t.TempDir(), "ROCKETMQ_INNER_CLIENT_AUTHENTICATION_CREDENTIALS": inner}
+	variable := "ROCKETMQ_INNER_CLIENT_AUTHENTICATION_CREDENTIALS"
+	start := func(user string) string {
+		env := map[string]string{"HOME": t.TempDir(), variable: user}
 		return providedKey(t, check.Must(ContainerFile(func(name string) (string, bool) {
 			return env[name], env[name] != ""
 		})))
@@ -54,5 +55,8 @@ func TestAContainerWithUsersGetsAKey(t *testing.T) {
 	const inner = `{"accessKey":"a","secretKey":"#b"}`
 	check.Equal(t, "key without users", start(""), "")
 	// Stored passwords depend on this value, which is PBKDF2 with HMAC-SHA256 and 600,000 rounds.
-	check.Equal(t, "key", start(inner), "f57b7c28e1259d36cffb4382f8c71e149609d7050fe29a6bd11e2407c28ab40e\n")
+	const key = "f57b7c28e1259d36cffb4382f8c71e149609d7050fe29a6bd11e2407c28ab40e\n"
+	check.Equal(t, "key", start(inner), key)
+	variable = "ROCKETMQ_INIT_AUTHENTICATION_USER"
+	check.Equal(t, "key without an inner user", start(`{"username":"a","password":"#b"}`), key)
 }
