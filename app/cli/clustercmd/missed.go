@@ -91,12 +91,6 @@ func defineMissedList(flags *flag.FlagSet) func(context.Context, *tool) error {
 		zone := t.Zone()
 		list := []missInfo{}
 		rows := table{{"GROUP", "TOPIC", "BROKER GROUP", "QUEUE", "OFFSETS", "MESSAGES", "REASON", "PASSED AT"}}
-		group := cmp.Or(t.operand, "GROUP")
-		advice := "To accept the loss: " + cmdline.Build("castor missed dismiss %s", group).String()
-		if slices.ContainsFunc(misses, adminclient.BrokerMiss.MayBeStored) {
-			advice = fmt.Sprintf("To deliver those that are still stored: %v\n%s",
-				cmdline.Build("castor missed resend %s", group), advice)
-		}
 		for _, m := range misses {
 			at := asTime(m.TimeMs, zone)
 			list = append(list,
@@ -104,8 +98,23 @@ func defineMissedList(flags *flag.FlagSet) func(context.Context, *tool) error {
 			rows.add(m.Group, m.Topic, m.Broker, asText(m.QueueID), fmt.Sprint(m.Begin, "-", m.End-1), m.CountText(),
 				string(m.Reason), at)
 		}
-		return t.printResult(*asJSON, list, func() string { return rows.withAdvice(advice) })
+		return t.printResult(*asJSON, list, func() string { return rows.withAdvice(adviceFor(misses, t.operand)) })
 	}
+}
+
+// adviceFor returns the commands that end a list of misses. group is empty if the list is that of all groups.
+func adviceFor(misses []adminclient.BrokerMiss, group string) string {
+	group = cmp.Or(group, "GROUP")
+	dismissal := cmdline.Build("castor missed dismiss %s", group).String()
+	if slices.ContainsFunc(misses, func(m adminclient.BrokerMiss) bool { return m.Group == adminext.EveryGroup }) {
+		dismissal = "castor missed dismiss -all"
+	}
+	advice := "To accept the loss: " + dismissal
+	if slices.ContainsFunc(misses, adminclient.BrokerMiss.MayBeStored) {
+		return fmt.Sprintf("To deliver those that are still stored: %v\n%s",
+			cmdline.Build("castor missed resend %s", group), advice)
+	}
+	return advice
 }
 
 func defineMissedDismiss(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -127,7 +136,7 @@ func defineMissedDismiss(flags *flag.FlagSet) func(context.Context, *tool) error
 		}
 		rest := " of " + plain(cmp.Or(t.operand, "all consumer groups"))
 		if slices.ContainsFunc(list, func(m adminclient.BrokerMiss) bool { return m.Reason == adminext.Unclean }) {
-			rest += ", and the report of an unclean start or election"
+			rest += ", and the report of an unclean start, election or restoration"
 		}
 		return t.act(ctx, action, bulkAction{
 			verb: "dismiss", past: "Dismissed", noun: "missed message", total: adminclient.CountMissed(list),

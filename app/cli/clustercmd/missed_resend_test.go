@@ -1,6 +1,17 @@
 package clustercmd
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestALossOfNoGroupIsDismissedWithAll(t *testing.T) {
+	misses := []adminclient.BrokerMiss{{Miss: adminext.Miss{Group: adminext.EveryGroup, Reason: adminext.Unclean}}}
+	check.Equal(t, "the advice", adviceFor(misses, ""), "To accept the loss: castor missed dismiss -all")
+}
 
 func TestMissedMessagesThatTagsLeaveOutStayListed(t *testing.T) {
 	withConsumerGroup(t, func(d *daily) {
