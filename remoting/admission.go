@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
@@ -262,6 +264,8 @@ func (c *Conn) skipRefused(p []byte) []byte {
 func (c *Conn) refuse(r *Request, rc code.Response, remark string) {
 	if !r.IsOneway() {
 		c.requests.Add(1)
+	} else if rc == code.MessageIllegal { // It is too large, and its client gets no answer that would say so.
+		c.log.Warn("a one-way request is dropped", zap.String("peer", c.RemoteAddr()), zap.String("reason", remark))
 	}
 	r.Conn = c
 	r.Code = int32(widenedCode(r))

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -218,6 +221,14 @@ func TestAnOversizedFrameIsRefusedByItsHeader(t *testing.T) {
 			check.Equal(t, "the request behind it", code.Response(replies[1].Code), code.Success)
 		})
 	}
+}
+
+func TestAnOversizedOnewayRequestIsLogged(t *testing.T) {
+	conn := connTo(handlerFunc(func(*Request) { t.Error("it is served") }), newNarrow(math.MaxInt))
+	core, logs := observer.New(zap.WarnLevel)
+	conn.log = zap.New(core)
+	check.NoError(t, conn.onData(AppendCommand(nil, &Command{Flag: flagOneway}, nil, make([]byte, MaxFrame))))
+	check.Equal(t, "warnings", logs.FilterMessage("a one-way request is dropped").Len(), 1)
 }
 
 func TestAnOversizedFrameThatIsNoRequestGetsNoRoomAndNoAnswer(t *testing.T) {
