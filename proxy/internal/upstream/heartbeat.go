@@ -10,7 +10,8 @@ import (
 )
 
 // A broker keeps the heartbeat that it has finished last, and one that creates a consumer group takes
-// longer than the next. So a connection carries one heartbeat at a time.
+// longer than the next. So a connection carries one heartbeat at a time, and a departure waits for its
+// turn among them.
 
 // SetHeartbeat sets the request with which every new connection begins. While there is one, the
 // link follows each of its groups to the next master.
@@ -38,7 +39,7 @@ func (l *Link) Register(brokers []string, timeout time.Duration) error {
 	return l.Broadcast(brokers, req, timeout)
 }
 
-// beginHeartbeat waits for the turn of a heartbeat. Unless it fails, the caller must call endHeartbeat.
+// beginHeartbeat waits for the turn of a request. Unless it fails, the caller must call endHeartbeat.
 func (l *Link) beginHeartbeat(ctx context.Context, to *attachment, req *Request) error {
 	select {
 	case to.beating <- struct{}{}:

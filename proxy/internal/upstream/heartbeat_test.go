@@ -43,6 +43,22 @@ func TestAnUnansweredHeartbeatHoldsUpTheNextOnlyForAWhile(t *testing.T) {
 	})
 }
 
+func TestADepartureDoesNotOvertakeAHeartbeat(t *testing.T) {
+	fake.Run(t, nil, func(w *fake.World) {
+		link := newLink(w, nil)
+		w.A.On(code.HeartBeat, fake.Hold)
+		done := make(chan error, 2)
+		for _, rc := range []code.Request{code.HeartBeat, code.UnregisterClient} {
+			go func() { done <- link.Broadcast([]string{"a"}, upstream.Request{Code: rc}, time.Minute) }()
+			w.Pass(time.Second)
+		}
+		w.A.Count(code.UnregisterClient, 0)
+		fake.Answer(nil, "")(w.A.One(code.HeartBeat))
+		check.NoError(w, errors.Join(<-done, <-done))
+		w.A.One(code.UnregisterClient)
+	})
+}
+
 func TestAHeartbeatThatWaitsIsNotSentAfterItsClientHasLeft(t *testing.T) {
 	fake.Run(t, nil, func(w *fake.World) {
 		link := newLink(w, nil)

@@ -245,7 +245,7 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 		}
 	}
 	to := attachmentOf(conn)
-	if req.Code == code.HeartBeat {
+	if req.Code == code.HeartBeat || req.Code == code.UnregisterClient {
 		if err := l.beginHeartbeat(ctx, to, req); err != nil {
 			return nil, err
 		}
