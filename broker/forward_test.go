@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -160,6 +161,27 @@ func TestFollowerStoresASendOnceAlthoughItRepeatsIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The Go client gives the messages of a batch no keys.
+func TestFollowerStoresABatchWithoutKeysOnceAlthoughItRepeatsIt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, map[string]string{"groupAddress": ""})
+		from := netip.MustParseAddrPort(g.master.Addr()).Addr()
+		networkOf(t).AddDelay(from, netip.MustParseAddrPort(g.follower.Addr()).Addr(), 100*time.Millisecond)
+		var faulty sync.WaitGroup
+		defer faulty.Wait()
+		faulty.Go(func() {
+			time.Sleep(150 * time.Millisecond)
+			g.follower.Broker.client.Drop(g.master.Addr())
+		})
+		h := sendToQueueZero("T")
+		h.Batch = header.Some(true)
+		h.Properties = propText("UNIQ_KEY", "of the batch alone")
+		g.follower.client.ok(code.SendMessage, h, bytes.Repeat(message.AppendBatchItem(nil, 0, []byte("21.5"), nil), 3))
+		time.Sleep(time.Second)
+		check.Equal(t, "messages", len(g.other.all("T", 0)), 1+3)
+	})
 }
 
 func TestRepeatedSendIsStoredAgainInATopicThatWasDeleted(t *testing.T) {

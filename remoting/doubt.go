@@ -1,11 +1,12 @@
 package remoting
 
 import (
-	"cmp"
+	"bytes"
 	"errors"
 	"net"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -16,20 +17,29 @@ import (
 // The zero Doubt is that of a send which has not been attempted.
 type Doubt struct {
 	mayBeStored bool
-	// uniqueKey is the rocketmq.UniqueKeyField that this server has chosen for the send, or empty.
-	uniqueKey string
+	// keyPrefix is the one that this server has drawn for the send, if any.
+	keyPrefix rocketmq.KeyPrefix
 }
 
 // DoubtOf returns the Doubt of a client's send that a server is about to pass on.
 func DoubtOf(send *Command) Doubt {
-	properties, ok := send.extBytes("i")
-	if !ok {
-		properties, _ = send.extBytes("properties")
-	}
-	if _, hasKey := send.extBytes(rocketmq.UniqueKeyField); hasKey || !rocketmq.LacksUniqueKey(properties) {
+	if _, hasPrefix := send.extBytes(rocketmq.KeyPrefixField); hasPrefix || !mayLackKeys(send) {
 		return Doubt{}
 	}
-	return Doubt{uniqueKey: rocketmq.NewUniqueKey()}
+	return Doubt{keyPrefix: rocketmq.NewKeyPrefix()}
+}
+
+// mayLackKeys reports whether a send may have a message without a unique key. It does not read a batch.
+func mayLackKeys(send *Command) bool {
+	field := func(short, long string) []byte {
+		if value, ok := send.extBytes(short); ok {
+			return value
+		}
+		value, _ := send.extBytes(long)
+		return value
+	}
+	isBatch := bytes.EqualFold(field("m", "batch"), []byte("true"))
+	return isBatch || message.Props(field("i", "properties")).Lookup(message.PropUniqueKey) == nil
 }
 
 // Note records the outcome of a call. A reply counts even if it comes with an error.
@@ -54,9 +64,7 @@ func (d Doubt) MayBeStored() bool { return d.mayBeStored }
 
 // Mark returns the header for a server's next attempt. Apache's brokers take the mark for a part of the signature.
 func (d Doubt) Mark(h header.Appender) header.Appender {
-	if d.uniqueKey != "" {
-		h = rocketmq.WithFields(h, rocketmq.UniqueKeyField, d.uniqueKey)
-	}
+	h = d.keyPrefix.Mark(h)
 	if !d.mayBeStored {
 		return h
 	}
@@ -94,10 +102,12 @@ func isDialError(err error) bool {
 	return ok && op.Op == "dial"
 }
 
-// UniqueKey returns the rocketmq.UniqueKeyField of a send, which this server may have chosen itself.
-func (r *Request) UniqueKey() string {
-	key, _ := r.Ext(rocketmq.UniqueKeyField)
-	return cmp.Or(key, r.doubt.uniqueKey)
+// KeyPrefix returns the prefix that this server, or one before it, has drawn for a send.
+func (r *Request) KeyPrefix() rocketmq.KeyPrefix {
+	if text, ok := r.extBytes(rocketmq.KeyPrefixField); ok {
+		return rocketmq.ParseKeyPrefix(text)
+	}
+	return r.doubt.keyPrefix
 }
 
 // IsRepeated reports whether this server, or anybody before it, may have had a send stored already.

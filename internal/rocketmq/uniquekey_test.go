@@ -1,18 +1,18 @@
 package rocketmq
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
 )
 
-func TestOnlyAWellFormedKeyIsAddedAndOnlyWhereNoneIs(t *testing.T) {
-	key := NewUniqueKey()
-	check.Equal(t, "another key is the same", NewUniqueKey() == key, false)
-	check.Equal(t, "without a key", WithUniqueKey("TAGS\x01a", key), "UNIQ_KEY\x01"+key+"\x02TAGS\x01a")
-	check.Equal(t, "with a key", WithUniqueKey("UNIQ_KEY\x01own\x02", key), "UNIQ_KEY\x01own\x02")
-	for _, forged := range []string{"", "AB", "A\x02DELAY\x013" + strings.Repeat("0", 23)} {
-		check.Equal(t, "with a forged key", WithUniqueKey("TAGS\x01a", forged), "TAGS\x01a")
+func TestTheKeysOfASendFollowFromItsPrefix(t *testing.T) {
+	properties, key := ParseKeyPrefix([]byte("255")).Keyed(message.Props("UNIQ_KEY\x01\x02TAGS\x01a"), 17)
+	check.Equal(t, "the key", string(key), "00000000000000FF0000000000000011")
+	check.Equal(t, "its property", string(properties.Lookup(message.PropUniqueKey)), string(key))
+	check.Equal(t, "another property", string(properties.Lookup(message.PropTags)), "a")
+	for _, malformed := range []string{"", "-1", "1\x02DELAY\x013", "99999999999999999999"} {
+		check.Equal(t, "a malformed prefix", ParseKeyPrefix([]byte(malformed)), 0)
 	}
 }

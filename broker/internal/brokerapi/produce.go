@@ -3,6 +3,7 @@ package brokerapi
 import (
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -64,6 +65,8 @@ type SendRequest struct {
 	Repeated bool
 	// OnlyFind keeps a Repeated send from storing anything. It fails with ErrNotStored if it would have to.
 	OnlyFind bool
+	// KeyPrefix, if set, gives each message without a unique key the same one in all attempts.
+	KeyPrefix rocketmq.KeyPrefix
 
 	// Deadline, if set, is when the sender may give the send up. A later append returns ErrNotMaster.
 	Deadline time.Time

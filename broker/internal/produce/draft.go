@@ -42,6 +42,7 @@ func (s *Service) draftSingle(
 	if err := s.askKinds(p, call, topic, req.Body, &props); err != nil {
 		return err
 	}
+	props.giveKey(req.KeyPrefix, 0)
 	if props.replyTo != nil && !p.reply {
 		s.addressReplies(call, topic.TopicName, &props)
 	}
@@ -134,6 +135,7 @@ func (s *Service) draftBatch(
 		if props.divertTo != "" {
 			return code.New(code.MessageIllegal, "a message of a batch cannot be held back")
 		}
+		props.giveKey(req.KeyPrefix, i)
 		if props.ordered {
 			p.kind = stats.FIFO
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
@@ -91,6 +92,14 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 		p.text = rocketmq.Send.Props(nil, text)
 	}
 	return nil
+}
+
+// giveKey gives a unique key to the message at an index of its send, if it has none and the send has a prefix.
+func (p *clientProps) giveKey(prefix rocketmq.KeyPrefix, index int) {
+	hasRoom := len(p.text) <= message.MaxProperties-kind.AddedBytes // The key must not get the message refused.
+	if prefix != 0 && p.uniqueKey == nil && hasRoom {
+		p.text, p.uniqueKey = prefix.Keyed(p.text, index)
+	}
 }
 
 func (p *clientProps) held() bool {

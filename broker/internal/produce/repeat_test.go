@@ -99,3 +99,9 @@ func TestRepeatedBatchStoresWhatIsMissing(t *testing.T) {
 	check.Equal(t, "the first message is the earlier one", strings.HasPrefix(again.MsgID, first.MsgID+","), true)
 	check.Equal(t, "messages", f.Store.Queues.Get("T", 1).Max(), 2)
 }
+
+func TestAKeyPrefixGetsNoMessageRefused(t *testing.T) {
+	f := newFixture(t)
+	longest := "a=" + strings.Repeat("x", message.MaxProperties-3)
+	f.send(single("", batchOf(longest), func(r *request) { r.KeyPrefix = 1 }))
+}

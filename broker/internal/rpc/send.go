@@ -61,12 +61,8 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 			return err
 		}
 	}
-	isStatic := !isReply && x.Static.Translates(h.Topic, h.Lo)
-	if !h.Batch.Or(false) {
-		h.Properties = withUniqueKey(r, h.Properties, isStatic)
-	}
 	var shift static.Shift
-	if isStatic {
+	if !isReply && x.Static.Translates(h.Topic, h.Lo) {
 		var task *static.Task
 		if shift, task = x.Static.Send(x.origin(r), h, r.Body); task != nil {
 			return x.startTask(r, task, nil)
@@ -81,7 +77,7 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 		ReconsumeTimes: h.ReconsumeTimes, MaxReconsumeTimes: h.MaxReconsumeTimes,
 		Properties: unsafe.Slice(unsafe.StringData(h.Properties), len(h.Properties)),
 		Batch:      h.Batch.Or(false), Body: r.Body,
-		Repeated: r.IsRepeated() || shift.OnlyFinds(), OnlyFind: shift.OnlyFinds(),
+		Repeated: r.IsRepeated() || shift.OnlyFinds(), OnlyFind: shift.OnlyFinds(), KeyPrefix: r.KeyPrefix(),
 	}
 	if remaining, limited := r.Remaining(); limited {
 		req.Deadline = time.Now().Add(remaining)
@@ -110,16 +106,6 @@ func (x *SendHandlers) submit(r *remoting.Request, h *header.SendMessageRequest,
 		return x.refuse(r, x.Finish(r, err, nil))
 	}
 	return nil
-}
-
-// withUniqueKey returns the properties of a single message, with the key that a server has chosen for all its
-// attempts. This broker is that server if it may pass the message on.
-func withUniqueKey(r *remoting.Request, properties string, mayPassOn bool) string {
-	key := r.UniqueKey()
-	if key == "" && mayPassOn {
-		key = rocketmq.NewUniqueKey()
-	}
-	return rocketmq.WithUniqueKey(properties, key)
 }
 
 // refuse answers a rejected send. Clients read the region and trace switch from such replies too.

@@ -10,7 +10,10 @@ import (
 // origin describes the sender of a request for a static topic.
 func (a *Adapter) origin(r *remoting.Request) static.Origin {
 	hop, _ := r.Ext(static.HopField)
-	return static.Origin{Call: a.ConsumerCall(r), Code: code.Request(r.Code), Hop: hop, Repeated: r.IsRepeated()}
+	return static.Origin{
+		Call: a.ConsumerCall(r), Code: code.Request(r.Code), Hop: hop,
+		Repeated: r.IsRepeated(), KeyPrefix: r.KeyPrefix(),
+	}
 }
 
 // startTask parks a request for a static topic, and lets a task answer it. charge may be nil; it gets

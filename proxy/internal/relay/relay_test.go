@@ -134,16 +134,16 @@ func TestRepeatedSendThatIsRefusedMayBeStored(t *testing.T) {
 func TestAllAttemptsAtASendWithoutAKeyStateTheSameOne(t *testing.T) {
 	run(t, nil, func(c *tester) {
 		keys := map[string]bool{}
-		for _, properties := range []string{"", "TAGS\x01a", "UNIQ_KEY\x01own"} {
+		for _, properties := range []string{"", "ORIG_UNIQ_KEY\x01a", "UNIQ_KEY\x01\x02", "UNIQ_KEY\x01own"} {
 			c.A.On(code.SendMessageV2, fake.Refuse(code.ServiceNotAvailable), fake.Answer(nil, ""))
 			c.expect(code.Success, code.SendMessageV2, fake.Fields{"n": "a", "i": properties}, "m")
 			attempts := c.A.Count(code.SendMessageV2, 2)
-			key := attempts[0].Fields[rocketmq.UniqueKeyField]
-			check.Equal(c, "the key of the repetition", attempts[1].Fields[rocketmq.UniqueKeyField], key)
+			key := attempts[0].Fields[rocketmq.KeyPrefixField]
+			check.Equal(c, "the key of the repetition", attempts[1].Fields[rocketmq.KeyPrefixField], key)
 			check.Equal(c, "the client has its own key", key == "", properties == "UNIQ_KEY\x01own")
 			keys[key] = true
 		}
-		check.Equal(c, "different keys", len(keys), 3)
+		check.Equal(c, "different keys", len(keys), 4)
 	})
 }
 

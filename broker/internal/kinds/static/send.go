@@ -2,6 +2,7 @@ package static
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -129,6 +130,7 @@ func (s *Service) deliver(
 	h.DefaultTopic = h.Topic // A group that lacks the topic must not create it from a template.
 	id := h.QueueID
 	passed := o.Hop != ""
+	keyed := cmp.Or(o.KeyPrefix, rocketmq.NewKeyPrefix()).Mark(h)
 	var doubt remoting.Doubt // Whoever has marked the send has one of its own.
 	defer func() { answer, err = verdict(doubt, answer, err) }()
 	for a := attempt(0); ; a++ {
@@ -137,7 +139,7 @@ func (s *Service) deliver(
 			return nil, s.errNotOwner(h.Topic, id)
 		}
 		isRepeated := o.Repeated || doubt.MayBeStored()
-		req := cluster.Request{Code: code.SendMessage, Header: sentBy{h, o.User, isRepeated}, Body: data}
+		req := cluster.Request{Code: code.SendMessage, Header: sentBy{keyed, o.User, isRepeated}, Body: data}
 		switch s.destination(v, id) {
 		case unknown:
 			err = code.New(code.SystemBusy, "queue %d of %s is moving, and that is not confirmed yet", id, h.Topic)

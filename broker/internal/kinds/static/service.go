@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -185,6 +186,8 @@ type Origin struct {
 	Hop string
 	// Repeated is set for a send that an earlier attempt may have stored.
 	Repeated bool
+	// KeyPrefix is that of a send, if a server before this one has drawn it.
+	KeyPrefix rocketmq.KeyPrefix
 }
 
 // Answer is the reply to a request.
