@@ -34,7 +34,9 @@ func TestAHealthyClusterIsIncompleteWithoutAnyOfItsServers(t *testing.T) {
 			s.Alerts = []Alert{{Severity: alertrule.Critical, Summary: Reason{Text: "grave"}}}
 		}},
 		{"<nil>", func(s *Status) { s.Alerts = []Alert{{Severity: alertrule.Warning}} }},
-		{"<nil>", func(s *Status) { s.Alerts = []Alert{{Severity: alertrule.Critical, Name: adminext.UncleanElection}} }},
+		{"<nil>", func(s *Status) {
+			s.Alerts = []Alert{{Severity: alertrule.Critical, Name: adminext.UncleanElection}}
+		}},
 		{"no master", func(s *Status) { s.Healthy, s.Problems = false, []Reason{{Text: "no master"}} }},
 	} {
 		s := &Status{
