@@ -66,10 +66,10 @@ func Slips(names ...string) []Slip {
 	return named([]Slip{
 		{Name: "short-topic-retention", Make: reserve("1"), TakeBack: reserve("-1")},
 		{Name: "fewer-queues", Make: putKept(1, schema.KeepUnread, "true"), TakeBack: usual},
-		{Name: "rewind", Make: resetOwed(0), TakeBack: undoReset},
+		{Name: "rewind", Make: resetOwed(0), TakeBack: takeBackRewind},
 		{Name: "not-kept", Make: putKept(keptQueues, schema.KeepUnread, "false"), TakeBack: usual},
 		{Name: "wrong-reader", Make: putKept(keptQueues, schema.KeepFor, Prompt.group()), TakeBack: keepForAny},
-		{Name: "skip", Make: pause(resetOwed(-1)), TakeBack: resume(resetOwed(0))},
+		{Name: "skip", Make: pause(resetOwed(-1)), TakeBack: resume(takeBackSkip)},
 		{Name: "unsubscribe", Make: pause(unsubscribe), TakeBack: resume(restore(owedSubject))},
 		{Name: "delete-group", Make: pause(deleteOwed), TakeBack: resume(restore(owedSubject))},
 		{Name: "delete-topic", Make: pause(deleteKept), TakeBack: resume(restore(adminext.TopicSubject + KeptTopic))},
@@ -108,7 +108,15 @@ func resetOwed(timeMs int64) Command {
 	}
 }
 
-func undoReset(w *Workload, addr string) error {
+func takeBackSkip(w *Workload, addr string) error {
+	w.hasRewoundASkip.Store(true)
+	return resetOwed(0)(w, addr)
+}
+
+func takeBackRewind(w *Workload, addr string) error {
+	if w.hasRewoundASkip.Load() { // The broker may take the rewind for a repetition of that one, and would undo both.
+		return nil
+	}
 	undo := adminext.Undo{Group: Owed.group(), Topic: KeptTopic, AllowExpired: true}
 	last, err := w.cfg.Client.LastReset(w.running, addr, undo.Group, undo.Topic)
 	if err != nil {

@@ -69,8 +69,9 @@ type Workload struct {
 	producers, consumers sync.WaitGroup
 	rewinds              atomic.Int64
 	// keptClients counts the clients of KeptFlow that do not wait for the end of isKeptPaused.
-	keptClients  atomic.Int64
-	isKeptPaused atomic.Bool
+	keptClients     atomic.Int64
+	isKeptPaused    atomic.Bool
+	hasRewoundASkip atomic.Bool // The slip "skip" has been taken back by a reset to the start.
 
 	mu      sync.Mutex // It is never held during a request.
 	rng     *rand.Rand
