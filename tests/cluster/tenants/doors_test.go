@@ -116,15 +116,10 @@ func (team *firstTeam) atMaster(master door, q *request) (requests []*request) {
 	return requests
 }
 
-// goesToAnyGroup reports whether a proxy goes on to another broker group after a refusal. It does so for a receive
-// that names none, or whose topic's queues need not be where the client expects them.
+// goesToAnyGroup reports whether a proxy may pass a request to either broker group. It does so for a receive, also one
+// that names a group, because that group may have no readable queue of the topic.
 func goesToAnyGroup(q *request) bool {
-	if q.door != atGRPC || q.kind.method.Name() != "ReceiveMessage" {
-		return false
-	}
-	topic := nameIn(q.body, "topic")
-	namesGroup := q.names(mainGroup) || q.names(secondGroup)
-	return !namesGroup || strings.HasSuffix(topic, staticSuffix) || strings.HasSuffix(topic, "-lite")
+	return q.door == atGRPC && q.kind.method.Name() == "ReceiveMessage"
 }
 
 // goesToSecondGroup reports whether a proxy passes a request to the second broker group. A call of gRPC about a
