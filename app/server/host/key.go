@@ -68,7 +68,8 @@ func (f *File) firstKey(broker *conf.Broker) ([]byte, error) {
 		}
 		return DeriveKey(secrets)
 	}
-	user, err := auth.ParseCredentials(cmp.Or(broker.InnerClientAuthenticationCredentials, broker.InitAuthenticationUser))
+	credentials := cmp.Or(broker.InnerClientAuthenticationCredentials, broker.InitAuthenticationUser)
+	user, err := auth.ParseCredentials(credentials)
 	if isContainer := f.clientHost != ""; err != nil || !isContainer || user.SecretKey == "" {
 		return nil, err
 	}
