@@ -69,6 +69,7 @@ func (b *Broker) connectMetrics() {
 		History:  b.history,
 		Progress: b.progress, HeldPulls: b.polls.Len, RelayedConnections: b.server.Relayed,
 		Unproven: b.tls.Unproven, TLS: b.tls.Server, PacedPulls: b.server.Handlers.Pull.Paced,
+		Reload:    func() error { return cmp.Or(b.tls.Reload(), b.access.Reload()) },
 		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured, ColdCheck: b.coldCheck.Status,
 		ColdFailure: func() error {
 			return cmp.Or(b.coldCheck.Failure(), b.archive.Failure(), b.store.ColdFailure())

@@ -224,7 +224,8 @@ func (b *Broker) createServices() error {
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
 		Quotas: b.access.Quotas(), Resets: b.offsets, Samples: b.samples,
 	}
-	return b.createReconciler()
+	b.createReconciler()
+	return nil
 }
 
 func (b *Broker) createFoundation() {
@@ -439,17 +440,14 @@ func (b *Broker) reportQuotas(filter string) []adminext.QuotaUse {
 }
 
 // createReconciler creates the service that shares definitions with the other broker groups.
-func (b *Broker) createReconciler() (err error) {
-	b.reconciler, err = reconcile.New(reconcile.Deps{
+func (b *Broker) createReconciler() {
+	b.reconciler = reconcile.New(reconcile.Deps{
 		Config: b.conf.Load, Log: b.log, Journal: b.journal, Definitions: b.definitions, Gate: &b.server.Gate,
 		Access: b.access, Meta: b.meta, Transport: b.client, NameServers: b.names.NameServers, Addr: b.addr,
-		Inner: b.access.Inner(), Enforced: b.tls.MembershipEnforced, Password: b.access.Password,
+		Inner: b.access.Inner, Enforced: b.tls.MembershipEnforced, Password: b.access.Password,
 		Guarded: func() bool { return b.access.Enabled() || b.access.HasUsers() },
 		Leaving: func() bool { return b.derived.retirement.Stage() != adminext.Serving },
 		Follows: b.ha.HearsMaster,
 	})
-	if err == nil {
-		b.journal.Register("definitions", b.reconciler)
-	}
-	return err
+	b.journal.Register("definitions", b.reconciler)
 }

@@ -81,7 +81,7 @@ func newMetrics(s *Server, self Member, guest *telemetry.Guest) (*metrics, error
 	endpoint.Attach(telemetry.Source{Ready: s.ready, TLS: s.tls.Server, Collect: func(x *telemetry.Export) {
 		x.Gather(registry, x.Labels)
 		metricTable.Write(x, x.Labels, &scrape{x, s, s.Status(), s.groups()})
-	}})
+	}, Reload: s.tls.Reload})
 	return m, nil
 }
 

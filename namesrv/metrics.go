@@ -116,7 +116,7 @@ func (s *Server) runEndpoint(ctx context.Context) error {
 	source := telemetry.Source{Ready: s.ready, TLS: s.tls.Server, Collect: func(x *telemetry.Export) {
 		x.Gather(m.registry, x.UserLabels)
 		metricTable.Write(x, x.UserLabels, scrape{x, s})
-	}}
+	}, Reload: s.tls.Reload}
 	if m.guest != nil {
 		m.guest.Set(&source)
 		defer m.guest.Set(nil)

@@ -186,7 +186,10 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.endpoint.Close()
 	defer s.refusals.Memory.Join()()
 	s.guard.Password = auth.LocalPasswords(ctx)
-	s.endpoint.Attach(telemetry.Source{Ready: s.cluster.Ready, Collect: s.collect, TLS: s.certs.Server})
+	s.endpoint.Attach(telemetry.Source{
+		Ready: s.cluster.Ready, Collect: s.collect, TLS: s.certs.Server,
+		Reload: func() error { return errors.Join(s.certs.Reload(), s.guard.Reload()) },
+	})
 	back := lifecycle.New(context.WithoutCancel(ctx))
 	back.Go("cluster", s.cluster.Run)
 	back.Go("access control", func(ctx context.Context) error { return s.guard.Run(ctx, s.cluster) })

@@ -35,6 +35,7 @@ type cluster struct {
 	foreign     atomic.Pointer[func(string) bool] // see AllowForeign
 	users       atomic.Pointer[membership.Users]  // see UseUsers
 	links       userLinks
+	secretLinks userLinks                       // those that have proved a cluster secret
 	standIn     func() (tls.Certificate, error) // for the proof of a user at a server without TLS
 	unproven    atomic.Int64
 	nextWarning atomic.Int64 // in nowMs

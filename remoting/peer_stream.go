@@ -108,7 +108,7 @@ func (t *TLS) AcceptPeer(ctx context.Context, nc *net.TCPConn, allowPlain bool) 
 	case needsUser:
 		return nil, errNoUser
 	case t.cluster.users.Load() != nil:
-		t.cluster.links.add(nc, "")
+		t.cluster.links.add(&userLink{tcp: nc})
 	}
 	return stream, nil
 }

@@ -149,7 +149,7 @@ func TestSecretRotation(t *testing.T) {
 	for _, letters := range []string{"ab", "ba", "b", ""} { // An empty file changes nothing.
 		for i, s := range []*TLS{server, client} {
 			p.secretKeys(fmt.Sprint(i), letters)
-			s.follow()
+			_ = s.Reload() // The next request shows what is in use.
 			if got := registerWith(t, client, addr); got != "member" {
 				t.Fatalf("%q on side %d: %s", letters, i, got)
 			}
@@ -158,6 +158,24 @@ func TestSecretRotation(t *testing.T) {
 	if got := registerWith(t, p.load(p.secretKeys("old", "ab")), addr); got != "no connection" {
 		t.Errorf("the removed secret: %s", got)
 	}
+}
+
+func TestARemovedSecretEndsItsConnections(t *testing.T) {
+	p := newPKI(t)
+	server := p.load(p.secretKeys("server", "ba"))
+	addr := startMember(t, server)
+	connect := func(letters string) *Conn {
+		client := p.load(p.secretKeys(letters, letters)).NewClient(nil)
+		t.Cleanup(client.Close)
+		conn := check.Must(client.Conn(t.Context(), addr))
+		check.Must(client.Call(t.Context(), addr, code.RegisterBroker, nil, nil))
+		return conn
+	}
+	older, newer := connect("ab"), connect("ba")
+	p.secretKeys("server", "b")
+	check.NoError(t, server.Reload())
+	check.Eventually(t, "the end of the connection with the removed secret", func() bool { return !older.Alive() })
+	check.Equal(t, "the other one is open", newer.Alive(), true)
 }
 
 func TestAuthorityRotation(t *testing.T) {
@@ -169,7 +187,7 @@ func TestAuthorityRotation(t *testing.T) {
 	first, _ := vfs.OS{}.ReadFile(p.path("ca.pem"))
 	second, _ := vfs.OS{}.ReadFile(next.path("ca.pem"))
 	p.put("ca.pem", append(first, second...))
-	server.follow()
+	check.NoError(t, server.Reload())
 	for _, q := range []*pki{p, next} {
 		if got := registerWith(t, p.load(q.memberKeys(p)), addr); got != "member" {
 			t.Error(got)

@@ -103,6 +103,9 @@ func (t *TLS) accept(
 		ordinary = t.offerUserProof(ordinary, allowPlain)
 	}
 	tc, member, err = t.members().Accept(ctx, nc, ordinary)
+	if member {
+		t.addSecretLink(tcp, tc)
+	}
 	if err != nil || !provesUser(tc) {
 		return tc, member, err
 	}
@@ -110,7 +113,7 @@ func (t *TLS) accept(
 	if err != nil || name == "" {
 		return nil, false, cmp.Or(err, errNoUser) // The client comes again without a proof, if it may.
 	}
-	t.cluster.links.add(tcp, name)
+	t.cluster.links.add(&userLink{tcp: tcp, user: name})
 	return tc, true, nil
 }
 

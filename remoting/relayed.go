@@ -33,7 +33,8 @@ func addressesProcess(c code.Request) bool {
 		code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange, code.HandOver, code.GetRetirement,
 		code.LeaveCluster, code.GetDiagnostics, code.GetAlertConditions, code.ReportMirror, code.AnnounceProxy,
 		code.ExchangeDefinitions, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime,
-		code.ReportReadings, code.ListSavedFiles, code.ReadSavedFile, code.SettleSavedFiles:
+		code.ReportReadings, code.ListSavedFiles, code.ReadSavedFile, code.SettleSavedFiles,
+		code.DescribeOldPassword:
 		return true
 	}
 	return false

@@ -5,7 +5,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -24,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth/membership"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/follow"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/pemfile"
 	"github.com/castor-mq/castor/internal/base/textfile"
@@ -76,7 +76,7 @@ type TLS struct {
 	cluster  cluster
 	redirect func(addr string) string // See Redirect.
 
-	seen map[string][sha256.Size]byte // NewTLS and Run only: the files as they were looked at last
+	followed *follow.Files
 }
 
 // identity is what one end shows, and whom it believes.
@@ -92,13 +92,13 @@ type identity struct {
 func NewTLS(keys conf.TLS, files Files, clk clock.Clock, log *zap.Logger) (*TLS, error) {
 	keys.TLSServerAuthClient = keys.TLSServerAuthClient || keys.TLSServerTrustCertPath != ""
 	keys.TLSClientAuthServer = keys.TLSClientAuthServer || keys.TLSClientTrustCertPath != ""
-	t := &TLS{keys: keys, files: files, clk: clk, log: log, seen: map[string][sha256.Size]byte{}}
+	t := &TLS{keys: keys, files: files, clk: clk, log: log}
 	t.cluster.standIn = sync.OnceValues(func() (tls.Certificate, error) { return selfSigned(clk.Now()) })
 	var err error
 	if t.cluster.proxies, err = membership.ParseNetworks(keys.TrustedProxyAddresses); err != nil {
 		return nil, fmt.Errorf("trustedProxyAddresses: %w", err)
 	}
-	t.changed()
+	t.followed = follow.New(files.ReadFile, t.load, t.paths()...)
 	if err := t.load(); err != nil {
 		return nil, err
 	}
@@ -163,38 +163,22 @@ func (t *TLS) Run(ctx context.Context) error {
 		return nil
 	}
 	for range lifecycle.Ticks(ctx, t.clk, tlsPoll, nil) {
-		t.follow()
+		_ = t.Reload() // It logs a failure.
 	}
 	return nil
 }
 
-// follow loads the files again if one has changed. As long as they do not fit together, which is normal while they are being
-// replaced, the old ones count.
-func (t *TLS) follow() {
-	if !t.changed() {
-		return
-	}
-	if err := t.load(); err != nil {
+// Reload loads the files again if one has changed. As long as they do not fit together, which is
+// normal while they are being replaced, the old ones count, and it returns an error.
+func (t *TLS) Reload() error {
+	isNews, err := t.followed.Reload()
+	if isNews && err != nil {
 		t.log.Warn("the TLS files have changed and cannot be used yet; the former ones stay in use", zap.Error(err))
-		return
+	} else if isNews {
+		t.log.Info("the TLS files have changed; new connections use them")
+		t.endLinksOfRemovedSecrets()
 	}
-	t.log.Info("the TLS files have changed; new connections use them")
-}
-
-// changed looks at the files and reports whether the content of one differs from the last look. A file that is gone has not
-// changed.
-func (t *TLS) changed() bool {
-	dirty := false
-	for _, path := range t.paths() {
-		text, err := t.files.ReadFile(path)
-		if err != nil {
-			continue
-		}
-		sum := sha256.Sum256(text)
-		dirty = dirty || sum != t.seen[path]
-		t.seen[path] = sum
-	}
-	return dirty
+	return err
 }
 
 // paths are the files that are named.

@@ -285,7 +285,7 @@ func TestReloadWhenThePairMatches(t *testing.T) {
 	s := p.load(p.serverKeys())
 	step := func(what string, want int64) {
 		t.Helper()
-		s.follow()
+		_ = s.Reload() // Some steps leave files that do not fit together.
 		if got := shown(t, s.Server()); got != want {
 			t.Fatalf("%s: certificate %d is shown, want %d", what, got, want)
 		}

@@ -42,8 +42,10 @@ type Checker struct {
 	Audit *Audit
 	Files *Files // It is nil unless aclEnable is in effect.
 
-	opts  Options
-	needs atomic.Pointer[needs]
+	opts    Options
+	needs   atomic.Pointer[needs]
+	started time.Time
+	oldUses oldUses
 }
 
 // needs says what a Checker asks of requests.
@@ -94,7 +96,8 @@ func (r requirement) covers(o operation) bool {
 // no other users exist.
 func NewChecker(o Options) (*Checker, error) {
 	cfg := &o.Config
-	c := &Checker{Audit: newAudit(o.Log, o.Clock), opts: o}
+	c := &Checker{Audit: newAudit(o.Log, o.Clock), opts: o, started: o.Clock.Now()}
+	c.oldUses.byUser = map[string]*oldUse{}
 	if cfg.AclEnable {
 		files, err := OpenFiles(o.FS, o.Home, cfg.AclFilePath)
 		missingOrMigrated := errors.Is(err, ErrNoFiles) || cfg.MigrateAuthFromV1Enabled
@@ -182,6 +185,15 @@ type Caller struct {
 	// invalid. No member has seen that address, so the caller has only the rights that it has at Source too.
 	origin    netip.Addr
 	operation operation
+	usedOld   bool // The signature is that of the user's old password.
+}
+
+// Credentials returns the keys with which a verified caller has signed.
+func (c *Caller) Credentials() Credentials {
+	if c.usedOld {
+		return Credentials{c.User.Name, c.User.Old.Reveal()}
+	}
+	return c.User.Credentials()
 }
 
 // addOrigin takes note of a stated address. With a malformed one, or with two, the request may come from anywhere.
@@ -316,6 +328,9 @@ func (c *Checker) authenticate(claim Caller, name string, signed func(*Secret) b
 	if err != nil {
 		return caller, err
 	}
+	if caller.usedOld {
+		c.NoteOldUse(caller.User)
+	}
 	if reason := c.rejection(&caller, name); reason != "" {
 		return caller, c.fail(&c.Audit.Unauthenticated, &caller, reason)
 	}
@@ -326,7 +341,10 @@ func (c *Checker) authenticate(claim Caller, name string, signed func(*Secret) b
 func (c *Checker) identify(caller Caller, name string, signed func(*Secret) bool) (Caller, error) {
 	u, err := c.User(name)
 	caller.User = u
-	caller.Verified = u != nil && !u.Disabled && signed(u.Secret)
+	isEnabled := u != nil && !u.Disabled
+	usedPresent := isEnabled && signed(u.Secret)
+	caller.usedOld = isEnabled && !usedPresent && u.Old != nil && signed(u.Old)
+	caller.Verified = usedPresent || caller.usedOld
 	caller.Source = caller.Source.Unmap().WithZone("")
 	caller.origin = caller.origin.Unmap().WithZone("")
 	caller.Whitelisted = c.Files != nil && caller.isWithin(c.Files.rules.Load().addresses)
@@ -362,7 +380,7 @@ func (c *Checker) rejection(caller *Caller, name string) string {
 // whether that request would still pass authentication.
 func (c *Checker) Refresh(old *Caller) (Caller, bool) {
 	caller, err := c.identify(*old, old.Name(), func(s *Secret) bool {
-		return old.Verified && s.Reveal() == old.User.Secret.Reveal()
+		return old.Verified && s.Reveal() == old.Credentials().SecretKey
 	})
 	return caller, err == nil && c.passes(&caller, old.Name())
 }

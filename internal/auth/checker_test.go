@@ -98,7 +98,9 @@ func TestSettings(t *testing.T) {
 		check.Equal(t, "warnings", f.logs.FilterLevelExact(zap.WarnLevel).Len(), c.warnings)
 		check.Equal(t, "names the files", f.logs.FilterMessage("ACL files read").Len() == 1, c.cfg.AclEnable)
 	}
-	_, err := NewChecker(Options{Config: withFiles, Home: "/home", FS: filesOf(t), Log: zap.NewNop()})
+	_, err := NewChecker(Options{
+		Config: withFiles, Home: "/home", FS: filesOf(t), Clock: clock.Real{}, Log: zap.NewNop(),
+	})
 	expectError(t, err, "aclEnable: this server has no ACL file")
 }
 

@@ -1,7 +1,9 @@
 package auth
 
 import (
+	"crypto/subtle"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -21,6 +23,8 @@ type User struct {
 	Super    bool
 	Disabled bool
 	Policy   *Policy
+	// Old is a former password that is still valid, or nil.
+	Old *Secret
 
 	file      string      // The RocketMQ 4 file that defines the account, if any.
 	admin     bool        // The account has admin: true. It is not Super if it lists permissions.
@@ -69,6 +73,12 @@ func (u *User) Info() body.UserInfo {
 
 // Credentials returns the keys with which the user signs.
 func (u *User) Credentials() Credentials { return Credentials{u.Name, u.Secret.Reveal()} }
+
+// HasPassword reports whether a password is the user's present or old one. It accepts a nil receiver.
+func (u *User) HasPassword(password string) bool {
+	is := func(s *Secret) bool { return subtle.ConstantTimeCompare([]byte(s.Reveal()), []byte(password)) == 1 }
+	return u != nil && password != "" && slices.ContainsFunc([]*Secret{u.Secret, u.Old}, is)
+}
 
 // File returns the path of the RocketMQ 4 file that defines the user, or "".
 func (u *User) File() string { return u.file }

@@ -88,6 +88,9 @@ type Source struct {
 	Collect func(*Export)
 	// TLS returns the configuration that the daemon shows to clients, or nil. It may be nil itself.
 	TLS func() *tls.Config
+	// Reload reads the daemon's certificates, secrets and keys now. It returns an error while their present
+	// contents are not in use. Only the parts of castor server need it.
+	Reload func() error
 }
 
 // Guest lets a second daemon of the process report through the endpoint of the first.
@@ -221,6 +224,15 @@ func (e *Endpoint) Ready() error {
 		return cmp.Or(source.Starting(), errStarting)
 	}
 	return errStarting
+}
+
+func (e *Endpoint) reload() error {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	if e.source == nil || e.source.Reload == nil {
+		return errStarting
+	}
+	return e.source.Reload()
 }
 
 // export writes all metrics to x, and returns the first error of its destination.

@@ -33,6 +33,9 @@ const (
 // A part of castor server sets it before Open, because only the server asks it.
 var Socket string
 
+// ReloadPath calls Source.Reload. It is served only on Socket.
+const ReloadPath = "/reload"
+
 func (e *Endpoint) listen() (err error) {
 	keys := e.opts.Keys
 	if keys.MetricsExporterType == "PROM" {
@@ -99,6 +102,15 @@ func (e *Endpoint) probes() *http.ServeMux {
 		}
 		live(w, r)
 	})
+	if Socket != "" {
+		mux.HandleFunc("GET "+ReloadPath, func(w http.ResponseWriter, r *http.Request) {
+			if err := e.reload(); err != nil {
+				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+				return
+			}
+			live(w, r)
+		})
+	}
 	return mux
 }
 

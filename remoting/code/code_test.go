@@ -51,6 +51,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 	u := readUpstream(t)
 	for _, own := range []Request{
 		GetRecentElections, ListPendingTimers, ListOpenTransactions, CountUnackedPops, ExplainACL,
+		DescribeOldPassword,
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,

@@ -262,6 +262,9 @@ const EndSubscription Request = 1959
 // ExplainACL is Castor's own request for `mqadmin explainAcl`.
 const ExplainACL Request = 1951
 
+// DescribeOldPassword is Castor's own request for the last use of a user's old password at one replica.
+const DescribeOldPassword Request = 1949
+
 // Castor's own requests about quotas.
 const (
 	UpdateQuotas Request = 1952
@@ -502,6 +505,7 @@ var requestNames = map[Request]string{
 	ListProxies:                          "LIST_PROXIES",
 	ListOwnTopics:                        "LIST_OWN_TOPICS",
 	BeginBackup:                          "BEGIN_BACKUP",
+	DescribeOldPassword:                  "DESCRIBE_OLD_PASSWORD",
 	ExplainACL:                           "EXPLAIN_ACL",
 	SetRetirement:                        "SET_RETIREMENT",
 	EmptyTopic:                           "EMPTY_TOPIC",

@@ -131,6 +131,7 @@ var byCode = map[code.Request]headerTypes{
 	code.AuthCreateUser:                  {of[CreateUserRequest], nil},
 	code.AuthUpdateUser:                  {of[UpdateUserRequest], nil},
 	code.AuthDeleteUser:                  {of[DeleteUserRequest], nil},
+	code.DescribeOldPassword:             {of[GetUserRequest], nil},
 	code.AuthGetUser:                     {of[GetUserRequest], nil},
 	code.AuthListUser:                    {of[ListUsersRequest], nil},
 	code.AuthCreateACL:                   {of[CreateAclRequest], nil},

@@ -38,6 +38,8 @@ func userCommand(env cli.Env) cli.Command {
 			Name: "user update", Operands: "USER", Brief: "add or revoke rights, or change a password",
 			Details: "The user keeps the rights that -revoke does not name.\n\n" + rightsDetails,
 			Example: "castor user update shop -produce Refunds -revoke Topic:Orders\n" +
+				"castor user update shop -password-file new.secret -keep-old\n" +
+				"castor user update shop -end-old\n" +
 				"castor user update shop -enabled=false",
 		}),
 		subcommand(env, defineUserDelete, cli.Command{
@@ -55,6 +57,8 @@ type userInfo struct {
 	Enabled bool       `json:"enabled"`
 	Rules   []userRule `json:"rules"`
 	Notes   notes      `json:"notes,omitempty"` // Only for show.
+	// OldPassword is set only for show, and only if the user has two passwords.
+	OldPassword *oldPassword `json:"oldPassword,omitempty"`
 }
 
 type userRule struct {
@@ -92,7 +96,7 @@ func (t *tool) readUsers(ctx context.Context, filter string) (map[string]userInf
 		for _, u := range users {
 			if _, seen := all[u.Username]; !seen {
 				own := append([]userRule{}, rules[auth.SubjectPrefix+u.Username]...)
-				all[u.Username] = userInfo{u.Username, isSuper(u), isEnabled(u), own, nil}
+				all[u.Username] = userInfo{Name: u.Username, Super: isSuper(u), Enabled: isEnabled(u), Rules: own}
 			}
 		}
 		return nil
@@ -132,6 +136,7 @@ func defineUserShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 		u.Notes = ruleNotes(u.Super, u.Rules)
 		if r, err := t.roster(ctx); err == nil {
 			u.Notes = append(u.Notes, t.accessNotes(ctx, r)...)
+			u.OldPassword = t.readOldPassword(ctx, r)
 		}
 		return t.printResult(*asJSON, u, u.text)
 	}
@@ -144,8 +149,11 @@ func (t *tool) userNotFound(ctx context.Context) error {
 }
 
 func (u *userInfo) text() string {
-	text := table{{"User:", u.Name}, {"Super:", asYesOrNo(u.Super)}, {"Enabled:", asYesOrNo(u.Enabled)}}.String()
-	text += u.Notes.text()
+	head := table{{"User:", u.Name}, {"Super:", asYesOrNo(u.Super)}, {"Enabled:", asYesOrNo(u.Enabled)}}
+	if u.OldPassword != nil {
+		head.add("Old password:", u.OldPassword.text)
+	}
+	text := head.String() + u.Notes.text()
 	switch {
 	case u.Super && len(u.Rules) == 0:
 		return text + "\nA super user may do everything.\n"

@@ -201,13 +201,23 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 	change := userFlags(flags)
 	cli.ListFlag(flags, "revoke", "remove all its rules for this `resource`, such as Topic:Orders",
 		change.revoke)
+	keepsOld := flags.Bool("keep-old", false, "with -password-file, let the present password stay valid too")
+	endsOld := flags.Bool("end-old", false, "end the password that -keep-old has kept, and change nothing else")
+	confirm := confirmFlag(flags)
 	return func(ctx context.Context, t *tool) error {
 		u, err := change.record(t)
 		if err != nil {
 			return err
 		}
 		namesRecord := u != body.UserInfo{Username: t.operand}
-		if !namesRecord && len(change.granted)+len(change.revoked) == 0 {
+		switch namesChange := namesRecord || len(change.granted)+len(change.revoked) > 0; {
+		case *keepsOld && u.Password == "":
+			return errors.New("-keep-old needs the new password in -password-file")
+		case *endsOld && namesChange:
+			return errors.New("give -end-old without other changes")
+		case *endsOld:
+			return t.endOldPassword(ctx, confirm)
+		case !namesChange:
 			return errNothingNamed
 		}
 		r, present, err := t.presentUser(ctx)
@@ -237,7 +247,9 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 			t.warnOfRights(ctx, r, change.notesAfter(present[0]))
 			err = t.write(ctx, r, adminclient.Shared, rights)
 		}
-		if err == nil {
+		if err == nil && *keepsOld {
+			err = t.editor(r).AddPassword(ctx, u)
+		} else if err == nil {
 			err = t.updateUser(ctx, r, outdated, u)
 		}
 		if err != nil {
@@ -292,7 +304,7 @@ func (t *tool) updateUser(ctx context.Context, r *adminclient.Roster, outdated [
 // checkDispensable fails if the servers sign as the command line's user, or if locksOut is set and
 // this command does.
 func (t *tool) checkDispensable(ctx context.Context, present []storedUser, locksOut bool) error {
-	if locksOut && t.operand == t.client.Credentials.AccessKey {
+	if locksOut && t.signsAsOperand() {
 		return unchanged("this command signs as the user %q; run it as another super user", t.operand)
 	}
 	for _, u := range present {
@@ -301,8 +313,8 @@ func (t *tool) checkDispensable(ctx context.Context, present []storedUser, locks
 			return unchanged("the users of %s cannot be read: %w", u.Name, err)
 		}
 		if reserved != nil && reserved.Servers == t.operand {
-			return unchanged("the servers sign as the user %q; first give them another one in "+
-				"innerClientAuthenticationCredentials", t.operand)
+			return unchanged("the servers sign as the user %q; castor rotate inner changes its password, "+
+				"or first give them another one in innerClientAuthenticationCredentials", t.operand)
 		}
 	}
 	return nil

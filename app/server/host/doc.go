@@ -43,6 +43,7 @@
 //	parts.go     the keys of each part (pure)
 //	folder.go    the derived files in dataDir
 //	key.go       the key for passwords, if the file names none
+//	delivery.go  taking the files of castor rotate
 //	server.go    the order of start and stop
 //	process.go   running one part
 //	report.go    what the service manager is told

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -101,6 +102,28 @@ func (s *Server) ready(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// reload returns an error unless all parts use their present certificates, secrets and keys. The console has no
+// socket to ask, and follows its files within a second.
+func (s *Server) reload(ctx context.Context) error {
+	errs := []error{s.updateProfile()}
+	for _, p := range s.parts {
+		if p.name != Console {
+			errs = append(errs, p.probe(ctx, telemetry.ReloadPath))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// isLocal reports whether a request comes from this machine.
+func isLocal(r *http.Request) bool {
+	own, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	if own == nil || err != nil {
+		return false
+	}
+	return from.Addr().IsLoopback() || own.IP.Equal(from.Addr().AsSlice())
+}
+
 func (s *Server) serveEndpoint(ctx context.Context, listener net.Listener) error {
 	live := func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok\n") }
 	mux := http.NewServeMux()
@@ -111,6 +134,15 @@ func (s *Server) serveEndpoint(ctx context.Context, listener net.Listener) error
 			return
 		}
 		live(w, r)
+	})
+	mux.HandleFunc("GET "+telemetry.ReloadPath, func(w http.ResponseWriter, r *http.Request) {
+		if !isLocal(r) {
+			http.NotFound(w, r)
+		} else if err := s.reload(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		} else {
+			live(w, r)
+		}
 	})
 	scrapes := make(chan struct{}, maxScrapes)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {

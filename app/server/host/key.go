@@ -9,11 +9,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/base/textfile"
 )
 
 // KeyFile is the name of the file with the key that encrypts passwords.
@@ -28,17 +26,12 @@ const (
 // DeriveKey returns the key file of a cluster that was set up without one. It follows from the first
 // secret in a file that all hosts have, so they agree on it without an exchange.
 func DeriveKey(secrets []byte) ([]byte, error) {
-	text, err := textfile.DecodeJoined(secrets)
-	if err != nil {
-		return nil, err
+	lines := Lines(secrets)
+	if len(lines) == 0 {
+		return nil, errors.New("the file holds no secret")
 	}
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			key, err := hkdf.Key(sha256.New, []byte(line), nil, keyPurpose, sha256.Size)
-			return fmt.Appendf(nil, "%x\n", key), err
-		}
-	}
-	return nil, errors.New("the file holds no secret")
+	key, err := hkdf.Key(sha256.New, []byte(lines[0]), nil, keyPurpose, sha256.Size)
+	return fmt.Appendf(nil, "%x\n", key), err
 }
 
 func (f *File) keyPath() string { return filepath.Join(f.DataDir, KeyFile) }
@@ -59,8 +52,8 @@ func (f *File) provideKey(broker *conf.Broker) error {
 // firstKey returns nothing for an operator's own files. Their hosts may get users and a secret one
 // at a time, and a host without the key would refuse every user.
 func (f *File) firstKey(broker *conf.Broker) ([]byte, error) {
-	isFromInit := f.value(Broker, "clusterSecretFile", "") == "cluster.secret" &&
-		f.value(Broker, "innerClientAuthenticationCredentials", "") == "file:inner.json"
+	isFromInit := f.value(Broker, "clusterSecretFile", "") == SecretFile &&
+		f.value(Broker, "innerClientAuthenticationCredentials", "") == "file:"+InnerFile
 	if isFromInit {
 		secrets, err := os.ReadFile(broker.ClusterSecretFile)
 		if err != nil || len(secrets) == 0 {

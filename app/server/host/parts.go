@@ -70,8 +70,10 @@ func (f *File) ClientNames(host string) []string {
 }
 
 // ReadyURL returns the address at which a program on the host asks whether that is ready.
-func (f *File) ReadyURL() string {
-	return "http://" + net.JoinHostPort(reachable(f.MetricsHost), strconv.Itoa(f.MetricsPort)) + "/readyz"
+func (f *File) ReadyURL() string { return f.endpointURL("/readyz") }
+
+func (f *File) endpointURL(path string) string {
+	return "http://" + net.JoinHostPort(reachable(f.MetricsHost), strconv.Itoa(f.MetricsPort)) + path
 }
 
 // TLSMode returns the broker's tls.server.mode.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -41,6 +42,20 @@ func (s *Server) connect() (_ *adminclient.Client, closeAll func(), _ error) {
 	return adminclient.New(tool.Config), tool.Close, nil
 }
 
+// renewPassword gives a client the present password of the inner user, if the host has one and can read it.
+func (s *Server) renewPassword(client *adminclient.Client) {
+	if user, _ := auth.ParseCredentials(s.broker.InnerClientAuthenticationCredentials); user.AccessKey != "" {
+		client.Credentials = user
+	}
+}
+
+// updateProfile writes the profile again, with the present hosts and password.
+func (s *Server) updateProfile() error {
+	s.writingProfile.Lock()
+	defer s.writingProfile.Unlock()
+	return s.file.writeProfile(s.broker, s.knownHosts())
+}
+
 // poll calls step at an interval until that is done or ctx ends. After a failure it connects anew.
 func (s *Server) poll(
 	ctx context.Context, interval time.Duration, what string, step func(*adminclient.Client) (done bool, _ error),
@@ -59,6 +74,7 @@ func (s *Server) poll(
 			}
 		}
 		if err == nil {
+			s.renewPassword(client)
 			done, err = step(client)
 		}
 		switch {
@@ -150,12 +166,11 @@ func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []
 		return nil
 	}
 	s.applied = time.Time{}
-	if err := errors.Join(f.saveHosts(hosts), f.writeProfile(s.broker, hosts)); err != nil {
+	if err := s.storeHosts(hosts); err != nil {
 		return err
 	}
 	if !isKnown {
 		s.log.Info("the hosts of the cluster have changed", zap.Strings("hosts", hosts))
-		s.hosts.Store(&hosts)
 		if console := s.part(Console); console != nil {
 			console.restart()
 		}
@@ -169,6 +184,17 @@ func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []
 	}
 	s.applied = time.Now()
 	return nil
+}
+
+// storeHosts makes a list knownHosts, once the files have it.
+func (s *Server) storeHosts(hosts []string) error {
+	s.writingProfile.Lock()
+	defer s.writingProfile.Unlock()
+	err := errors.Join(s.file.saveHosts(hosts), s.file.writeProfile(s.broker, hosts))
+	if err == nil {
+		s.hosts.Store(&hosts)
+	}
+	return err
 }
 
 // informBroker changes both lists of the broker in one request, so that of the controllers tells whether it

@@ -54,6 +54,8 @@ type Server struct {
 
 	stopping atomic.Bool
 	hosts    atomic.Pointer[[]string] // See knownHosts.
+	// writingProfile keeps the profile in step with hosts.
+	writingProfile sync.Mutex
 	// proxyHosts is what knownHosts was at the last start of the proxy.
 	proxyHosts atomic.Pointer[[]string]
 	// forgetsQuorum makes the next start of the controller begin without a log.

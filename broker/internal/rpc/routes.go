@@ -230,6 +230,7 @@ func (h *Handlers) adminRoutes() []route {
 		row(code.AuthGetACL, control, preferMaster, getUsers, remoting.On(h.Users.GetACL)),
 		row(code.AuthListACL, control, preferMaster, getUsers, remoting.On(h.Users.ListACLs)),
 		row(code.CheckSuperUser, inline, local, signedBySuper, h.Users.Confirm),
+		row(code.DescribeOldPassword, control, local, getUsers, remoting.On(h.Users.DescribeOldPassword)),
 		row(code.ExplainACL, admin, local, getUsers, withBody(h.Users.Explain)),
 
 		// Quotas.

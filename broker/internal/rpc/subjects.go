@@ -256,6 +256,9 @@ func (s *Subjects) user(name string) history.Subject {
 		}
 		values := history.Fields(new(u.Info()), "username")
 		values["password"] = history.Secret(u.Secret.Reveal())
+		if u.Old != nil {
+			values["oldPassword"] = history.Secret(u.Old.Reveal())
+		}
 		for _, p := range u.Policy.Info() {
 			for _, e := range p.Entries {
 				rule := e.Decision + " " + strings.Join(e.Actions, ",")

@@ -37,6 +37,10 @@ func (x *UserHandlers) Put(r *remoting.Request, h *header.CreateUserRequest) err
 	if code.Request(r.Code) == code.AuthCreateUser {
 		return replyEmpty(r, x.Access.CreateUser(&caller, info))
 	}
+	action := auth.Field(&r.Command, adminext.OldPasswordField)
+	if action != "" { // This is the way to change the password of the servers' own user.
+		return replyEmpty(r, x.Access.UpdatePasswords(&caller, info, action))
+	}
 	return x.replyChanged(r, h.Username, x.Access.UpdateUser(&caller, info))
 }
 
@@ -97,13 +101,28 @@ func (x *UserHandlers) List(r *remoting.Request, h *header.ListUsersRequest) err
 		return x.replyReserved(r)
 	}
 	x.auditPasswords(r, &caller)
-	list := []*body.UserInfo{}
-	for _, u := range x.Access.Users() {
-		if strings.Contains(u.Name, h.Filter) {
-			list = append(list, describeUser(&caller, u))
-		}
+	oldUses, isProxy := r.Ext(adminext.OldUsesField)
+	isProxy = isProxy && caller.IsSuper()
+	if isProxy {
+		x.Access.NoteOldUses(strings.Split(oldUses, "\n"))
 	}
-	return paging.ReplyList(r, list, func(u *body.UserInfo) string { return u.Username })
+	list := []*adminext.ListedUser{}
+	for _, u := range x.Access.Users() {
+		if !strings.Contains(u.Name, h.Filter) {
+			continue
+		}
+		listed := &adminext.ListedUser{UserInfo: *describeUser(&caller, u)}
+		if isProxy {
+			listed.OldPassword = u.Old.Reveal()
+		}
+		list = append(list, listed)
+	}
+	return paging.ReplyList(r, list, func(u *adminext.ListedUser) string { return u.Username })
+}
+
+// DescribeOldPassword serves DESCRIBE_OLD_PASSWORD.
+func (x *UserHandlers) DescribeOldPassword(r *remoting.Request, h *header.GetUserRequest) error {
+	return replyJSON(r, new(x.Access.DescribeOldPassword(h.Username)))
 }
 
 // replyReserved names the users that the broker's own configuration needs or defines.

@@ -3,6 +3,7 @@ package membership
 import (
 	"bytes"
 	"context"
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -137,6 +138,19 @@ func (c *Credentials) certificate(protocol string) *tls.Certificate {
 	return c.Certificate
 }
 
+// ProvedSecret returns the public key of the secret that the other side of a handshake has proved, or nil.
+func ProvedSecret(state tls.ConnectionState) crypto.PublicKey {
+	if state.NegotiatedProtocol != secretProtocol {
+		return nil
+	}
+	return state.PeerCertificates[0].PublicKey
+}
+
+// Accepts reports whether a public key is that of one of the secrets.
+func (c *Credentials) Accepts(key crypto.PublicKey) bool {
+	return slices.ContainsFunc(c.Secrets, func(s Secret) bool { return s.public.Equal(key) })
+}
+
 // verify checks the other side's certificate. TLS itself checks possession of the private key.
 func (c *Credentials) verify(state tls.ConnectionState) error {
 	chain := state.PeerCertificates
@@ -144,7 +158,7 @@ func (c *Credentials) verify(state tls.ConnectionState) error {
 	case len(chain) == 0:
 		return errNoProof
 	case state.NegotiatedProtocol == secretProtocol:
-		if !slices.ContainsFunc(c.Secrets, func(s Secret) bool { return s.public.Equal(chain[0].PublicKey) }) {
+		if !c.Accepts(chain[0].PublicKey) {
 			return errOtherSecret
 		}
 		return nil

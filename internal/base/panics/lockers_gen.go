@@ -844,6 +844,9 @@ var lockers = map[string][]string{
 	"internal/auth/audit.go": {
 		"reserveLine",
 	},
+	"internal/auth/old_password.go": {
+		"NoteOldUse", "TakeOldUses", "of",
+	},
 	"internal/auth/pass/keeper.go": {
 		"Closed", "OpenKeeper.func", "Pass", "change",
 	},
@@ -861,6 +864,9 @@ var lockers = map[string][]string{
 	},
 	"internal/base/flow/flow.go": {
 		"Assign", "Cancel", "Claimed", "Force", "Overdrawn", "Release", "Take", "Usage", "Watch",
+	},
+	"internal/base/follow/follow.go": {
+		"Reload",
 	},
 	"internal/base/lifecycle/group.go": {
 		"Go", "Stop", "fail",
@@ -917,7 +923,7 @@ var lockers = map[string][]string{
 		"Withhold", "Write", "copyTo",
 	},
 	"internal/telemetry/endpoint.go": {
-		"Attach", "Ready", "detach", "export",
+		"Attach", "Ready", "detach", "export", "reload",
 	},
 	"namesrv/access.go": {
 		"brokerAddrs", "isRouted",

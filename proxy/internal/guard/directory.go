@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster/paging"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -28,6 +31,8 @@ const (
 	loadTimeout    = 2 * time.Second
 	// firstLoadTimeout outlasts a reload that waits for a broker that is down.
 	firstLoadTimeout = loadTimeout + time.Second
+	// maxOldUses bounds the users that one reload reports. The others wait for the next.
+	maxOldUses = 100
 )
 
 var errNoUsers = code.New(code.ServiceNotAvailable, "the proxy cannot read the users from any broker")
@@ -143,9 +148,10 @@ func (g *Guard) reload(ctx context.Context, cluster *upstream.Cluster) error {
 	brokers := cluster.Brokers()
 	listings := make([]listing, len(brokers))
 	failures := make([]error, len(brokers))
+	oldUses := rocketmq.WithFields(nil, adminext.OldUsesField, strings.Join(g.TakeOldUses(maxOldUses), "\n"))
 	var requests sync.WaitGroup
 	for i, broker := range brokers {
-		requests.Go(func() { listings[i], failures[i] = fetch(ctx, cluster, broker) })
+		requests.Go(func() { listings[i], failures[i] = fetch(ctx, cluster, broker, oldUses) })
 	}
 	requests.Wait()
 	if !slices.Contains(failures, nil) {
@@ -165,9 +171,12 @@ func (g *Guard) reload(ctx context.Context, cluster *upstream.Cluster) error {
 	return nil
 }
 
-func fetch(ctx context.Context, cluster *upstream.Cluster, broker string) (l listing, _ error) {
+func fetch(
+	ctx context.Context, cluster *upstream.Cluster, broker string, oldUses header.Appender,
+) (l listing, _ error) {
+	headers := []header.Appender{oldUses, nil}
 	for i, rc := range []code.Request{code.AuthListUser, code.AuthListACL} {
-		list, err := paging.ReadList(nil, 0, func(h header.Appender) (*remoting.Reply, error) {
+		list, err := paging.ReadList(headers[i], 0, func(h header.Appender) (*remoting.Reply, error) {
 			return cluster.Shared.Do(ctx, broker, upstream.Request{Code: rc, Header: h})
 		})
 		if err != nil {
@@ -179,7 +188,7 @@ func fetch(ctx context.Context, cluster *upstream.Cluster, broker string) (l lis
 }
 
 func (d *directory) add(l listing) (err error) {
-	var users []body.UserInfo
+	var users []adminext.ListedUser
 	var acls []body.AclInfo
 	for i, target := range []any{&users, &acls} {
 		if l[i] != "" && fastjson.UnmarshalTrusted([]byte(l[i]), target) != nil {
@@ -195,13 +204,14 @@ func (d *directory) add(l listing) (err error) {
 	}
 	// A broker withholds all passwords or none, and earlier releases mask them. A single one is
 	// missing if the broker cannot decrypt it.
-	hasPassword := func(u body.UserInfo) bool { return u.Password != "" && u.Password != conf.Mask }
+	hasPassword := func(u adminext.ListedUser) bool { return u.Password != "" && u.Password != conf.Mask }
 	if len(users) > 0 && !slices.ContainsFunc(users, hasPassword) {
 		return errors.New("innerClientAuthenticationCredentials must be those of a super user")
 	}
 	for _, info := range users {
 		u := auth.User{Name: info.Username, Policy: new(auth.Policy).With(rules[auth.SubjectPrefix+info.Username])}
-		d.byName[u.Name], err = u.Updated(info)
+		u.Old = auth.NewSecret(info.OldPassword)
+		d.byName[u.Name], err = u.Updated(info.UserInfo)
 		if err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ type Guard struct {
 	// holds. It may be nil, and must be set before Run.
 	Password func(user string) string
 
-	own      auth.Credentials
+	own      *auth.Followed
 	lent     auth.Credentials // They sign for all clients, by enableAclRpcHookForClusterMode.
 	log      *zap.Logger
 	users    atomic.Pointer[directory]
@@ -43,7 +43,11 @@ type Guard struct {
 func New(cfg *conf.Proxy, log *zap.Logger) (_ *Guard, err error) {
 	g := &Guard{ClusterName: cfg.RocketMQClusterName, log: log, wanted: lifecycle.NewSignal()}
 	g.nextLoad.Store(new(make(chan struct{})))
-	g.own, err = auth.ParseCredentials(cmp.Or(cfg.InnerClientAuthenticationCredentials, cfg.InitAuthenticationUser))
+	g.own, err = auth.Follow(cmp.Or(cfg.InnerClientAuthenticationCredentials, cfg.InitAuthenticationUser),
+		func(name string) *auth.User {
+			u, _ := g.lookup(name) // A user that cannot be read has no password.
+			return u
+		}, log)
 	if err != nil {
 		return nil, fmt.Errorf("innerClientAuthenticationCredentials or initAuthenticationUser: %w", err)
 	}
@@ -75,7 +79,10 @@ func (g *Guard) readToolsFile(cfg *conf.Proxy) (err error) {
 	return err
 }
 
-func (g *Guard) copiesUsers() bool { return g.own.AccessKey != "" }
+func (g *Guard) copiesUsers() bool { return g.own.Credentials().AccessKey != "" }
+
+// Reload returns an error while the proxy does not sign with the password in the file of its own user.
+func (g *Guard) Reload() error { return g.own.Reload() }
 
 // Identifies reports whether gRPC clients must be identified. A broker cannot verify their signature,
 // so a proxy that knows the users signs for them even while it checks nothing.
@@ -83,10 +90,10 @@ func (g *Guard) Identifies() bool { return g.Enabled() || g.copiesUsers() || g.l
 
 // Own returns the credentials of the proxy's own requests.
 func (g *Guard) Own() auth.Credentials {
-	if admin := g.Files.Admin(); admin != nil && g.own.AccessKey == "" {
+	if admin := g.Files.Admin(); admin != nil && !g.copiesUsers() {
 		return admin.Credentials()
 	}
-	own := g.own
+	own := g.own.Credentials()
 	if g.Password != nil && g.copiesUsers() {
 		own.SecretKey = cmp.Or(g.Password(own.AccessKey), own.SecretKey)
 	}
@@ -103,7 +110,7 @@ func (g *Guard) Access() upstream.Access {
 // its own only if the broker cannot judge that caller. A check that is switched off on the proxy is
 // left to the broker. toMember is set if the connection has proved membership of the cluster.
 func (g *Guard) SignerFor(caller *auth.Caller, toMember bool) auth.Credentials {
-	switch u := caller.User; {
+	switch {
 	case g.lent.AccessKey != "":
 		return g.lent
 	case !caller.Verified && !g.Authenticates():
@@ -111,11 +118,11 @@ func (g *Guard) SignerFor(caller *auth.Caller, toMember bool) auth.Credentials {
 	case !caller.Verified:
 		return g.Own()
 	case g.LogsOnly() || g.ownIsRestricted():
-		return u.Credentials() // The proxy has enforced nothing, or its own account is restricted.
+		return caller.Credentials() // The proxy has enforced nothing, or its own account is restricted.
 	case g.brokersCanJudge(caller, toMember):
-		return u.Credentials()
+		return caller.Credentials()
 	default:
-		return cmp.Or(g.Own(), u.Credentials())
+		return cmp.Or(g.Own(), caller.Credentials())
 	}
 }
 
@@ -134,7 +141,7 @@ func (g *Guard) brokersCanJudge(caller *auth.Caller, toMember bool) bool {
 
 // ownIsRestricted reports whether the proxy signs as an account of its files that is no super user.
 func (g *Guard) ownIsRestricted() bool {
-	return g.own.AccessKey == "" && g.Files.Admin() != nil && !g.Files.Admin().Super
+	return !g.copiesUsers() && g.Files.Admin() != nil && !g.Files.Admin().Super
 }
 
 // Run keeps the users current until ctx ends.
@@ -142,6 +149,7 @@ func (g *Guard) Run(ctx context.Context, cluster *upstream.Cluster) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	background.Go(func() { g.WatchFiles(ctx, func() { g.Watches.Recheck(g.Checker) }) })
+	background.Go(func() { g.own.Run(ctx, clock.Real{}) })
 	if g.copiesUsers() {
 		g.follow(ctx, cluster)
 	}

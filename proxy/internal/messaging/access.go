@@ -177,7 +177,7 @@ func hasSameUser(a, b *call) bool {
 		return a.identity == b.identity
 	}
 	if a.identity.Verified && b.identity.Verified {
-		return a.identity.User.Credentials() == b.identity.User.Credentials()
+		return a.identity.Credentials() == b.identity.Credentials()
 	}
 	return a.identity.Verified == b.identity.Verified && a.identity.Name() == b.identity.Name()
 }

@@ -77,7 +77,7 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, e
 
 // signsAsCaller reports whether a broker that gets the signer's signature sees the caller's own user.
 func signsAsCaller(caller *auth.Caller, signer auth.Credentials) bool {
-	return caller.Verified && signer == caller.User.Credentials()
+	return caller.Verified && signer == caller.Credentials()
 }
 
 // judges reports whether the proxy refuses what a caller's rules do not allow. One that only logs has logged the

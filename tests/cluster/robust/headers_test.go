@@ -63,6 +63,7 @@ var requestHeaders = map[code.Request]header.Appender{
 	code.WipeWritePermOfBroker: &header.WipeWritePermOfBrokerRequest{}, code.AddWritePermOfBroker: &header.AddWritePermOfBrokerRequest{}, code.GetTopicsByCluster: &header.GetTopicsByClusterRequest{},
 	code.PutKVConfig: &header.PutKVConfigRequest{}, code.GetKVConfig: &header.GetKVConfigRequest{}, code.DeleteKVConfig: &header.DeleteKVConfigRequest{},
 	code.GetKVListByNamespace: &header.GetKVListByNamespaceRequest{},
+	code.DescribeOldPassword:  &header.GetUserRequest{},
 	code.AuthCreateUser:       &header.CreateUserRequest{}, code.AuthUpdateUser: &header.UpdateUserRequest{}, code.AuthDeleteUser: &header.DeleteUserRequest{}, code.AuthGetUser: &header.GetUserRequest{},
 	code.AuthListUser: &header.ListUsersRequest{}, code.AuthCreateACL: &header.CreateAclRequest{}, code.AuthUpdateACL: &header.UpdateAclRequest{}, code.AuthDeleteACL: &header.DeleteAclRequest{},
 	code.AuthGetACL: &header.GetAclRequest{}, code.AuthListACL: &header.ListAclsRequest{},

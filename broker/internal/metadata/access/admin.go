@@ -10,6 +10,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -25,6 +27,14 @@ func (s *Service) CreateUser(caller *auth.Caller, info body.UserInfo) error {
 // UpdateUser changes the fields that are set in info.
 func (s *Service) UpdateUser(caller *auth.Caller, info body.UserInfo) error {
 	return s.submit(caller, change{Op: opUpdate, UserInfo: info})
+}
+
+// UpdatePasswords is UpdateUser with a value of adminext.OldPasswordField.
+func (s *Service) UpdatePasswords(caller *auth.Caller, info body.UserInfo, action string) error {
+	if action == adminext.KeepOldPassword && !s.keepsOldPasswords() {
+		return code.New(code.SystemError, "a user cannot have two passwords yet: %v", format.ErrUnfinished)
+	}
+	return s.submit(caller, change{Op: opUpdate, UserInfo: info, oldAction: action})
 }
 
 // DeleteUser deletes a user and its rules. An unknown user is not an error.
@@ -103,8 +113,15 @@ func (s *Service) plan(b *batch, caller *auth.Caller, c change) error {
 	if adds && !s.admitUser(after.user) {
 		return code.New(code.NoPermission, "a broker group holds at most %d users and as many ACLs", maxRules)
 	}
+	stored := c
+	if c.Op == opUpdate {
+		stored, err = withOldPassword(c, before, s.mayCompare(b, caller, before))
+		if err != nil {
+			return err
+		}
+	}
 	f := describeChange(b, c, after.user, caller.Name())
-	changes := append(s.planSeed(c.Username), c)
+	changes := append(s.planSeed(c.Username), stored)
 	if c.Op == opCreate {
 		changes = append(changes, earlierSharedRules(f, after)...)
 	}
@@ -137,12 +154,17 @@ func (s *Service) isTrusted(caller *auth.Caller) bool {
 	return caller.IsSuper() || s.IsLocalOperator(caller)
 }
 
+// mayCompare reports whether a caller may learn that a password is right. It may if it can read passwords, or has
+// set this one.
+func (s *Service) mayCompare(b *batch, caller *auth.Caller, u *auth.User) bool {
+	d, _ := decodeUser(b.Family(definition.User, u.Name).Get(definition.Head))
+	return s.isTrusted(caller) || d.wasSetBy(caller, u)
+}
+
 // repeats reports whether a creation asks for the user that exists. Apache's tools send it to every replica
-// of every group. The answer tells whether a password is right, so only a caller who may read passwords
-// gets it, or who has set this one.
+// of every group. The answer tells whether a password is right.
 func (s *Service) repeats(b *batch, caller *auth.Caller, c change, have *auth.User) bool {
-	d, _ := decodeUser(b.Family(definition.User, c.Username).Get(definition.Head))
-	if !s.isTrusted(caller) && !d.wasSetBy(caller, have) {
+	if !s.mayCompare(b, caller, have) {
 		return false
 	}
 	want, err := entry{}.apply(c, nil)

@@ -46,10 +46,13 @@ func parseKeyring(data []byte) (keys keyring, err error) {
 	return keys, nil
 }
 
-// seal replaces the password of a change by its ciphertext, if there is a key.
+// seal replaces the passwords of a change by their ciphertexts, if there is a key.
 func (k keyring) seal(c *change) {
 	if len(k) > 0 && c.Password != "" {
 		c.Password, c.Sealed = "", k[0].Seal(nil, nil, []byte(c.Password), []byte(c.Username))
+	}
+	if len(k) > 0 && c.OldPassword != "" {
+		c.OldPassword, c.OldSealed = "", k[0].Seal(nil, nil, []byte(c.OldPassword), []byte(c.Username))
 	}
 }
 

@@ -49,8 +49,8 @@ func (s *Service) loadKeys() error {
 		}
 		keys = append(keys, former...)
 	}
-	s.deps.State.setKeys(keys)
-	return nil
+	defer s.newKeys.Send()
+	return s.deps.State.setKeys(keys)
 }
 
 // readKeys returns no keys for a file that does not exist.
@@ -71,24 +71,38 @@ func (s *Service) readKeys(path string) (keyring, error) {
 	return parseKeyring(text)
 }
 
-// awaitKeys returns when a missing key file has been loaded, or ctx has ended.
-func (s *Service) awaitKeys(ctx context.Context) {
-	for reported := ""; s.lacksKey(); {
-		err := s.loadKeys()
-		if !s.lacksKey() {
-			s.deps.Log.Info("the key file for passwords is loaded")
-			return
-		}
-		if err = cmp.Or(err, fs.ErrNotExist); err.Error() != reported {
-			s.deps.Log.Error("the key file for passwords cannot be loaded, so users may be refused and no password "+
-				"can be set; restore it, or see \"A lost key\" in docs/deploy/security.md",
-				zap.String("namedBy", s.keySetting()), zap.Error(err))
-			reported = err.Error()
-		}
-		if !clock.Sleep(ctx, s.deps.Clock, retryInterval) {
-			return
+// reloadKeys loads the key file again if it has changed.
+func (s *Service) reloadKeys() error {
+	isNews, err := s.keyFile.Reload()
+	if isNews && err != nil {
+		s.deps.Log.Error("the key file for passwords has changed, but cannot be used; "+
+			"see \"A lost key\" in docs/deploy/security.md", zap.String("namedBy", s.keySetting()), zap.Error(err))
+	} else if isNews {
+		s.deps.Log.Info("the key file for passwords is loaded")
+	}
+	return err
+}
+
+// followKeys loads a key file that appears or changes, until ctx ends.
+func (s *Service) followKeys(ctx context.Context) {
+	if s.lacksKey() {
+		s.deps.Log.Error("the key file for passwords cannot be loaded, so users may be refused and no password "+
+			"can be set; restore it, or see \"A lost key\" in docs/deploy/security.md",
+			zap.String("namedBy", s.keySetting()), zap.Error(fs.ErrNotExist))
+	}
+	for s.keyPath() != "" && clock.Sleep(ctx, s.deps.Clock, retryInterval) {
+		_ = s.reloadKeys() // It logs a failure.
+	}
+}
+
+// checkResealed fails while a password is encrypted with another key than the first.
+func (s *Service) checkResealed() error {
+	for name, e := range s.deps.State.all() {
+		if e.sealed != nil && len(s.planReseal(name)) > 0 {
+			return errors.New("the master has not yet encrypted all passwords with the first key")
 		}
 	}
+	return nil
 }
 
 // postponesEncryption reports whether passwords stay in clear until an upgrade is finished. A group gets its

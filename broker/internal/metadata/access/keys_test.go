@@ -58,7 +58,8 @@ func TestAKeyThatComesLateIsUsed(t *testing.T) {
 
 	check.NoError(t, f.FS.MkdirAll("/home"))
 	check.NoError(t, f.FS.WriteFileAtomic(keyPath, []byte(oldKey)))
-	for waiting := inBackground(func() error { f.awaitKeys(t.Context()); return nil }); len(waiting) == 0; {
+	f.run()
+	for f.lacksKey() {
 		f.Clock.Advance(retryInterval)
 	}
 	check.Must(f.storeUsers(f.Term))

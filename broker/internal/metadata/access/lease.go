@@ -9,7 +9,7 @@ func (s *Service) CanBeRevokedElsewhere(caller *auth.Caller) bool {
 	if u == nil || u.File() != "" || caller.Whitelisted {
 		return false
 	}
-	return u.Name != s.inner.AccessKey && u.Name != s.initial.AccessKey
+	return u.Name != s.Inner().AccessKey && u.Name != s.initial.AccessKey
 }
 
 // EndLease closes the connections whose held polls or memberships rest on rights that may have been revoked.

@@ -19,6 +19,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		Log:     s.deps.Log.Warn,
 		Failure: "a user is valid but cannot be stored yet for the broker group's replicas; retrying",
 		Step:    func(context.Context) (time.Duration, error) { return s.storeUsers(t) },
+		Wake:    s.newKeys,
 	})
 }
 
@@ -66,5 +67,6 @@ func (s *Service) planReseal(name string) []change {
 	if len(keys) == 0 || e.user == nil || e.user.Secret == nil || keys[:1].open(name, e.sealed) != "" {
 		return nil
 	}
-	return []change{{Op: opUpdate, UserInfo: body.UserInfo{Username: name, Password: e.user.Secret.Reveal()}}}
+	who := body.UserInfo{Username: name, Password: e.user.Secret.Reveal()}
+	return []change{{Op: opUpdate, UserInfo: who, OldPassword: e.user.Old.Reveal()}}
 }

@@ -8,8 +8,8 @@ import (
 // none. Java's replicas follow their master without inner credentials, so a broker that has none uses the initial
 // user or an account of the ACL files. If its files name none, any super user of its log will do.
 func (s *Service) Server() auth.Credentials {
-	if s.inner.AccessKey != "" || !s.Enabled() {
-		return s.inner
+	if s.Inner().AccessKey != "" || !s.Enabled() {
+		return s.Inner()
 	}
 	if u := s.lookup(s.initial.AccessKey); isUsableSuper(u) {
 		return u.Credentials()
@@ -36,7 +36,7 @@ func (s *Service) lacksKeyOfInitial() bool {
 // user can read the password of the inner one, so it gains nothing by this.
 func (s *Service) ServerPasswords(name string) (passwords []string) {
 	if s.IsInner(name) {
-		passwords = append(passwords, s.inner.SecretKey)
+		passwords = append(passwords, s.Inner().SecretKey)
 	}
 	if name == s.initial.AccessKey && s.lacksKeyOfInitial() {
 		passwords = append(passwords, s.initial.SecretKey)
@@ -45,6 +45,9 @@ func (s *Service) ServerPasswords(name string) (passwords []string) {
 	signsForFiles := u != nil && u == s.Files.Server()
 	if isUsableSuper(u) || signsForFiles {
 		passwords = append(passwords, u.Credentials().SecretKey)
+	}
+	if isUsableSuper(u) && u.Old != nil {
+		passwords = append(passwords, u.Old.Reveal())
 	}
 	return passwords
 }

@@ -6,6 +6,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/follow"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
@@ -46,13 +49,16 @@ type Service struct {
 	// Removals is told of deleted users, rules and quotas. Set it before the first term starts.
 	Removals *removal.Ledger
 
-	deps           Deps
-	journal        *journal.Journal
-	definitions    *definition.Writer
-	level          func() format.Level
-	configured     map[string]*auth.User // Constant after New.
-	initial, inner auth.Credentials
-	controllers    atomic.Pointer[[]netip.Addr]
+	deps        Deps
+	journal     *journal.Journal
+	definitions *definition.Writer
+	level       func() format.Level
+	configured  map[string]*auth.User // Constant after New.
+	initial     auth.Credentials
+	inner       *auth.Followed
+	keyFile     *follow.Files
+	newKeys     lifecycle.Signal // It holds a token after the keys have changed.
+	controllers atomic.Pointer[[]netip.Addr]
 
 	// namesByKey holds the names of the users that hasUserWithKey has found, so that it need not list all
 	// users for each request.
@@ -68,13 +74,14 @@ type Service struct {
 // New reads the keys and the configured users. It must be called before the store is opened.
 func New(d Deps) (_ *Service, err error) {
 	cfg := d.Config()
-	s := &Service{deps: d, configured: map[string]*auth.User{}}
+	s := &Service{deps: d, configured: map[string]*auth.User{}, newKeys: lifecycle.NewSignal()}
 	s.admitted.users = map[string]*auth.User{}
 	s.admitted.quotas = map[string]bool{}
 	if err := s.configureUsers(cfg); err != nil {
 		return nil, err
 	}
 	d.State.inner = s.inner
+	s.keyFile = follow.New(d.FS.ReadFile, s.loadKeys, s.keyPath())
 	if err := s.loadKeys(); err != nil {
 		return nil, fmt.Errorf("read authKeyPath: %w", err)
 	}
@@ -86,12 +93,12 @@ func New(d Deps) (_ *Service, err error) {
 }
 
 func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
-	s.initial, err = s.configureSuperUser(cfg.InitAuthenticationUser)
-	if err != nil {
+	s.initial, err = auth.ParseCredentials(cfg.InitAuthenticationUser)
+	if err = cmp.Or(err, s.configureSuperUser(s.initial)); err != nil {
 		return fmt.Errorf("invalid initAuthenticationUser: %w", err)
 	}
-	s.inner, err = s.configureSuperUser(cfg.InnerClientAuthenticationCredentials)
-	if err != nil {
+	s.inner, err = auth.Follow(cfg.InnerClientAuthenticationCredentials, s.current, s.deps.Log)
+	if err = cmp.Or(err, s.configureSuperUser(s.Inner())); err != nil {
 		return fmt.Errorf("invalid innerClientAuthenticationCredentials: %w", err)
 	}
 	if !cfg.MigrateAuthFromV1Enabled {
@@ -117,8 +124,7 @@ func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
 	return nil
 }
 
-func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
-	c, err := auth.ParseCredentials(text)
+func (s *Service) configureSuperUser(c auth.Credentials) (err error) {
 	if c.AccessKey != "" && s.configured[c.AccessKey] == nil {
 		u := auth.User{Name: c.AccessKey, Super: true}
 		s.configured[u.Name], err = u.Updated(body.UserInfo{Password: c.SecretKey})
@@ -126,7 +132,7 @@ func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
 			err = errors.New("the password is blank or masked")
 		}
 	}
-	return c, err
+	return err
 }
 
 // Connect lets the service write to the log. It must be called before the first term.
@@ -168,7 +174,10 @@ func (s *Service) Sign(h header.Appender, payload []byte) header.Appender {
 }
 
 // IsInner reports whether a user is that of innerClientAuthenticationCredentials.
-func (s *Service) IsInner(name string) bool { return name != "" && name == s.inner.AccessKey }
+func (s *Service) IsInner(name string) bool { return name != "" && name == s.Inner().AccessKey }
+
+// Reload reads the files of the keys and of the inner user now, and returns an error while one is not in use.
+func (s *Service) Reload() error { return cmp.Or(s.reloadKeys(), s.inner.Reload(), s.checkResealed()) }
 
 // Run applies changes of users and files to the open connections until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
@@ -176,7 +185,8 @@ func (s *Service) Run(ctx context.Context) error {
 	defer background.Wait()
 	background.Go(func() { s.WatchFiles(ctx, s.deps.State.signal) })
 	background.Go(func() { s.resolveControllers(ctx) })
-	background.Go(func() { s.awaitKeys(ctx) })
+	background.Go(func() { s.followKeys(ctx) })
+	background.Go(func() { s.inner.Run(ctx, s.deps.Clock) })
 	users := s.Users()
 	if s.Enabled() && s.keyPath() == "" && !s.deps.Config().AclEnable {
 		s.deps.Log.Warn("the log and its backups hold the users' passwords in plain text; set authKeyPath")

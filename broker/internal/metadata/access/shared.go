@@ -162,10 +162,11 @@ func userChanges(f *definition.Family, n definition.News, local *auth.User) (cha
 		if err != nil || n.Password == "" {
 			return nil, errors.Join(err, errors.New("the user has no password or type"))
 		}
-		who.Password = n.Password
 		who.UserType = d.UserType
 		who.UserStatus = d.UserStatus
-		if changes = []change{{Op: opUpdate, UserInfo: who}}; isNew {
+		changes = []change{{Op: opUpdate, UserInfo: who}}
+		changes[0].setPasswords(n.Password)
+		if isNew {
 			changes[0].Op = opCreate
 		}
 	} else if local == nil {
@@ -258,6 +259,9 @@ func (s *Service) planNews(f *definition.Family, n definition.News) ([]change, e
 	if err != nil || len(changes) == 0 {
 		return nil, err
 	}
+	if !s.keepsOldPasswords() {
+		changes[0].OldPassword = ""
+	}
 	_, err = e.applyAll(changes)
 	return append(s.planSeed(n.Name), changes...), err
 }
@@ -272,13 +276,5 @@ func (e entry) applyAll(changes []change) (entry, error) {
 	return e, err
 }
 
-// Password returns the password of a stored user, or "".
-func (s *Service) Password(name string) string {
-	if e, _ := s.deps.State.get(name); e.user != nil {
-		return e.user.Secret.Reveal()
-	}
-	return ""
-}
-
 // Inner returns the credentials of innerClientAuthenticationCredentials, which may be empty.
-func (s *Service) Inner() auth.Credentials { return s.inner }
+func (s *Service) Inner() auth.Credentials { return s.inner.Credentials() }

@@ -37,11 +37,17 @@ type change struct {
 	PolicyType string            `json:"policyType,omitempty"`
 	Resource   string            `json:"resource,omitempty"`
 	Quota      *adminext.Quota   `json:"quota,omitempty"`
+	// Invariant: OldPassword is set only with Password, and OldSealed only with Sealed.
+	OldPassword string `json:"oldPassword,omitempty"`
+	OldSealed   []byte `json:"oldSealed,omitempty"`
+
+	oldAction string // A value of adminext.OldPasswordField. The master turns it into the fields above.
 }
 
 func creation(u *auth.User) change {
 	c := change{Op: opCreate, UserInfo: u.Info(), Policies: u.Policy.Info()}
 	c.Password = u.Secret.Reveal()
+	c.OldPassword = u.Old.Reveal()
 	return c
 }
 
@@ -55,6 +61,8 @@ func (c *change) encode() []byte {
 type entry struct {
 	user   *auth.User
 	sealed []byte // The encrypted password, or nil if it is stored in clear.
+	// oldSealed is the encrypted old password, or nil. It has the same key as sealed.
+	oldSealed []byte
 }
 
 // apply returns the entry after a change.
@@ -77,9 +85,13 @@ func (e entry) apply(c change, keys keyring) (entry, error) {
 	}
 	if len(c.Sealed) > 0 {
 		e.sealed = c.Sealed
+		e.oldSealed = c.OldSealed
 		u.Secret = auth.NewSecret(keys.open(u.Name, c.Sealed))
+		u.Old = auth.NewSecret(keys.open(u.Name, c.OldSealed))
 	} else if c.Password != "" {
 		e.sealed = nil
+		e.oldSealed = nil
+		u.Old = auth.NewSecret(c.OldPassword)
 	}
 	e.user = u
 	u.Policy, err = c.applyToPolicy(u.Policy)
@@ -100,7 +112,7 @@ func (c *change) applyToPolicy(p *auth.Policy) (*auth.Policy, error) {
 
 // State holds the replicated users and quotas. It implements projection.State.
 type State struct {
-	inner   auth.Credentials // Set before the store opens.
+	inner   *auth.Followed   // Set before the store opens. It may be nil.
 	changed lifecycle.Signal // Holds a token after a change.
 	quotas  quota.Table
 
@@ -164,30 +176,42 @@ func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byt
 // withInnerPassword gives the inner user its configured password if no key decrypts the stored one.
 // The servers then still work together, and their tools can set new passwords.
 func (s *State) withInnerPassword(e entry) entry {
-	if e.user != nil && e.user.Secret == nil && e.user.Name == s.inner.AccessKey {
-		return e.withPassword(s.inner.SecretKey)
+	if e.user == nil || e.user.Secret != nil || s.inner == nil {
+		return e
+	}
+	if inner := s.inner.Credentials(); e.user.Name == inner.AccessKey {
+		return e.withPasswords(inner.SecretKey, "")
 	}
 	return e
 }
 
-func (e entry) withPassword(password string) entry {
+func (e entry) withPasswords(password, old string) entry {
 	u := *e.user
 	u.Secret = auth.NewSecret(password)
+	u.Old = auth.NewSecret(old)
 	e.user = &u
 	return e
 }
 
-// setKeys also decrypts the passwords that were applied without the keys.
-func (s *State) setKeys(keys keyring) {
+// setKeys also decrypts the passwords that were applied without the keys. It refuses keys that cannot decrypt all
+// that the present ones can, because the master would otherwise encrypt every password with a file that was put
+// there by mistake.
+func (s *State) setKeys(keys keyring) error {
 	defer s.signal()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for name, e := range s.entries {
+		if s.keys.open(name, e.sealed) != "" && keys.open(name, e.sealed) == "" {
+			return fmt.Errorf("the file lacks the key with which the password of %.255q is encrypted", name)
+		}
+	}
 	s.keys = keys
 	for name, e := range s.entries {
 		if password := keys.open(name, e.sealed); password != "" {
-			s.entries[name] = e.withPassword(password)
+			s.entries[name] = e.withPasswords(password, keys.open(name, e.oldSealed))
 		}
 	}
+	return nil
 }
 
 func (s *State) keyring() keyring {
@@ -220,7 +244,9 @@ func (s *State) Encode(dst []byte) []byte {
 		}
 		if e.sealed != nil {
 			c.Password = ""
+			c.OldPassword = ""
 			c.Sealed = e.sealed
+			c.OldSealed = e.oldSealed
 		}
 		dst = append(append(dst, c.encode()...), '\n')
 	}

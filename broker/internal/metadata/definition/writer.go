@@ -43,7 +43,7 @@ type News struct {
 	ID
 	Entries []Entry
 	// Password belongs to the head of a user. Entries omit the password, so that only the user's
-	// record stores it.
+	// record stores it. It includes an old password that is still valid.
 	Password string
 }
 

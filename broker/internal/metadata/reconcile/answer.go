@@ -26,7 +26,7 @@ func (s *Service) needsProof() bool { return s.deps.Definitions.Table.HasUsers()
 
 // disabledReason returns the reason why this group does not reconcile, or "".
 func (s *Service) disabledReason() string {
-	if s.needsProof() && !s.deps.Enforced() && s.inner.key == nil {
+	if s.needsProof() && !s.deps.Enforced() && s.deps.Inner().AccessKey == "" {
 		return "it has users or access control, but neither a clusterSecretFile in enforcing mode " +
 			"nor innerClientAuthenticationCredentials"
 	}
@@ -46,7 +46,7 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 		return q, e, refuse("the request is too large")
 	}
 	if len(request) > 0 && request[0] == sealed {
-		e = s.inner
+		e = newEnvelope(s.deps.Inner())
 	}
 	if err := e.unwrap(request, nil, &q); err != nil {
 		return q, e, refuse(err)

@@ -183,7 +183,7 @@ func (s *Service) envelope() envelope {
 	if s.deps.Enforced() {
 		return envelope{}
 	}
-	return s.inner
+	return newEnvelope(s.deps.Inner())
 }
 
 // fetch reads entries from the group that gave the answer first. It returns the families with
@@ -192,7 +192,7 @@ func (s *Service) fetch(
 	ctx context.Context, addr string, q question, first answer, all bool,
 ) (news []definition.News, _ error) {
 	table := s.deps.Definitions.Table
-	proven := s.deps.Enforced() || s.inner.key != nil
+	proven := s.deps.Enforced() || s.deps.Inner().AccessKey != ""
 	lacking := table
 	if all {
 		lacking = definition.NewTable()

@@ -48,13 +48,13 @@ func startGroup(t *testing.T, name string, proven bool) *group {
 	g.users.Connect(g.Journal, g.Definitions, g.Store.Level)
 	g.Start()
 	no := func() bool { return false }
-	g.Service = check.Must(New(Deps{
+	g.Service = New(Deps{
 		Config: g.Config, Log: g.Log, Journal: g.Journal, Definitions: g.Definitions, Gate: new(Gate),
 		Access: g.users, Meta: g.Meta,
 		NameServers: func() []string { return nil },
 		Transport:   &g.link, Enforced: func() bool { return proven }, Guarded: no, Leaving: no, Follows: no,
-		Password: g.users.Password, PageBytes: 4096,
-	}))
+		Password: g.users.Password, PageBytes: 4096, Inner: g.users.Inner,
+	})
 	return g
 }
 

@@ -46,8 +46,8 @@ func TestJudge(t *testing.T) {
 }
 
 func TestEnvelopeProvesBothSides(t *testing.T) {
-	ours := check.Must(newEnvelope(auth.Credentials{AccessKey: "inner", SecretKey: "one"}))
-	theirs := check.Must(newEnvelope(auth.Credentials{AccessKey: "inner", SecretKey: "two"}))
+	ours := newEnvelope(auth.Credentials{AccessKey: "inner", SecretKey: "one"})
+	theirs := newEnvelope(auth.Credentials{AccessKey: "inner", SecretKey: "two"})
 	request := ours.wrap(question{Group: "secret-name"}, nil)
 	reply := ours.wrap(answer{Group: "b"}, request)
 	var a answer

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -75,7 +74,7 @@ type Deps struct {
 	NameServers func() []string
 	Addr        string // By which other brokers reach this one.
 
-	Inner    auth.Credentials         // Those of innerClientAuthenticationCredentials.
+	Inner    func() auth.Credentials  // Returns those of innerClientAuthenticationCredentials.
 	Enforced func() bool              // Reports whether both ends of each connection prove their membership.
 	Guarded  func() bool              // Reports whether the broker has users or access control.
 	Password func(user string) string // Returns "" if it is unknown.
@@ -87,9 +86,8 @@ type Deps struct {
 
 // Service reconciles one broker. It runs on every replica, and is also a journal.MasterService.
 type Service struct {
-	deps  Deps
-	self  string
-	inner envelope
+	deps Deps
+	self string
 
 	lookUp          lifecycle.Signal // It makes findPeers ask the name servers soon.
 	viewChanged     lifecycle.Signal // It makes Run decide about the gate again.
@@ -121,14 +119,10 @@ type Service struct {
 // New returns a service. It closes the gate if the store knows of other broker groups. A broker
 // with users also closes the gate until it has asked the name servers, because its store may be new
 // or an old backup.
-func New(d Deps) (_ *Service, err error) {
+func New(d Deps) *Service {
 	s := &Service{
 		deps: d, self: d.Definitions.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
 		lookUp: lifecycle.NewSignal(), viewChanged: lifecycle.NewSignal(), nextLookUp: make(chan struct{}),
-	}
-	s.inner, err = newEnvelope(d.Inner)
-	if err != nil {
-		return nil, fmt.Errorf("derive a key from innerClientAuthenticationCredentials: %w", err)
 	}
 	s.idleSinceMs.Store(d.Definitions.Clock.NowMs())
 	mayLackUsers := d.Guarded() && len(d.NameServers()) > 0
@@ -138,7 +132,7 @@ func New(d Deps) (_ *Service, err error) {
 		s.admitClients()
 	}
 	s.decide()
-	return s, nil
+	return s
 }
 
 // holdClients closes the gate. The caller holds mu, or is New.

@@ -100,20 +100,17 @@ var errOtherKey = errors.New(
 // same inner credentials, and hides the passwords from everyone else.
 type envelope struct{ key cipher.AEAD }
 
-func newEnvelope(c auth.Credentials) (envelope, error) {
+func newEnvelope(c auth.Credentials) envelope {
 	if c.AccessKey == "" {
-		return envelope{}, nil
+		return envelope{}
 	}
 	key, err := hkdf.Key(sha256.New, []byte(c.SecretKey), []byte(c.AccessKey), "castor-definitions/1", 32)
-	if err != nil {
-		return envelope{}, err
+	block, blockErr := aes.NewCipher(key)
+	aead, modeErr := cipher.NewGCMWithRandomNonce(block)
+	if err := errors.Join(err, blockErr, modeErr); err != nil {
+		panic(err) // They fail only for other sizes of the key.
 	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return envelope{}, err
-	}
-	aead, err := cipher.NewGCMWithRandomNonce(block)
-	return envelope{aead}, err
+	return envelope{aead}
 }
 
 // wrap encodes a message. An answer names its request, so that it cannot be replayed for another one.

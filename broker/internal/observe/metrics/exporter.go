@@ -79,6 +79,7 @@ func (x *Exporter) Connect(sources *Sources, brokerAddr string) {
 	x.brokerAddr = brokerAddr
 	x.Attach(telemetry.Source{
 		Ready: sources.Readiness.Ready, Starting: sources.checkTail, Collect: x.collect, TLS: sources.TLS,
+		Reload: sources.Reload,
 	})
 }
 

@@ -159,6 +159,8 @@ type Sources struct {
 	Unproven func() int64
 	// TLS returns the configuration that clients see, or nil.
 	TLS func() *tls.Config
+	// Reload is that of telemetry.Source.
+	Reload func() error
 
 	Settings func() settings.Status
 	Refusals *limits.Refusals
