@@ -259,7 +259,7 @@ drills: ## cause each finding of castor status, and end it by its remedy (ONLY=w
 sites-test: build ## two sites over a slow link, under official clients: switch, loss and return (ONLY=words); needs wirefilter
 	tests/cluster/sites/run.py $(ONLY)
 
-hosts-test: release ## drain, partition, lose and replace a host under official clients, and print their gaps; needs root
+hosts-test: release ## lose and replace a host, rotate and grow under official clients, and print their gaps; needs root
 	tests/deploy/run hosts_under_load
 
 install-test: release ## run what go install makes of the last commit, and the Go example of the archive; needs root

@@ -29,7 +29,7 @@ import (
 var sections = []cli.Section{
 	{Title: "Daily work", Names: "status topic consumer user quota config history export apply"},
 	{Title: "Messages", Names: "produce consume find deadletter missed"},
-	{Title: "Hosts and broker groups", Names: "init host site group upgrade mirror kube"},
+	{Title: "Hosts and broker groups", Names: "init host site group rotate upgrade mirror kube"},
 	{Title: "Backups and stores", Names: "backup restore store cold"},
 	{Title: "Finding faults and measuring", Names: "doctor bundle bench chaos"},
 	{Title: "Running servers", Names: "dev server console namesrv broker controller container proxy shutdown"},
@@ -97,6 +97,9 @@ func operatorCommands() []cli.Command {
 		Name: "group", Brief: "add, retire or rebalance broker groups; for consumer groups, see consumer",
 		Sub: groupcmd.Commands(cli.OS()),
 	}, {
+		Name: "rotate", Brief: "replace the authority, a secret or a key of a cluster from castor init",
+		Sub: hostcmd.RotateCommands(cli.OS()),
+	}, {
 		Name: "kube", Brief: "the commands that the Helm chart runs",
 		Sub: kubecmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
@@ -144,6 +147,7 @@ func installationCommands() []cli.Command {
 		Example: "castor scripts -dir /usr/local/bin",
 	},
 		{Name: "version", Brief: "print the version", Run: runVersion, Example: "castor version"},
+		hostcmd.TakeCommand(cli.OS()),
 		{Name: "chaos-broker", Run: underChaos("broker")},
 		{Name: "chaos-container", Run: underChaos(daemon.ContainerKind)},
 		{Name: "chaos-controller", Run: underChaos("controller")},

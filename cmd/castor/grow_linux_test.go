@@ -14,8 +14,11 @@ import (
 type hostCluster struct{ *cluster }
 
 // startHost returns a function that stops the host.
-func (c hostCluster) startHost(host string) (stop func()) {
-	cmd := c.shell(fmt.Sprintf("exec ./castor server -c cluster/%s/castor.conf >%[1]s.log 2>&1", host))
+func (c hostCluster) startHost(host string) (stop func()) { return c.startHostIn("cluster", host) }
+
+// startHostIn is startHost for a copy of the cluster's folder.
+func (c hostCluster) startHostIn(dir, host string) (stop func()) {
+	cmd := c.shell(fmt.Sprintf("exec ./castor server -c %s/%s/castor.conf >%[2]s.log 2>&1", dir, host))
 	check.NoError(c.t, cmd.Start())
 	stop = func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() }
 	c.t.Cleanup(stop)

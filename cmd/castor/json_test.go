@@ -23,6 +23,7 @@ var notReading = []string{
 	"user create", "user update", "user delete", "config set", "topic move",
 	"user deny", "quota set", "quota delete", "deadletter export",
 	"bundle", "backup", "completion", "scripts", "site switch", "site revive", "site rejoin",
+	"rotate authority", "rotate secret", "rotate inner", "rotate key",
 }
 
 func TestEveryReadingCommandTakesJSON(t *testing.T) {

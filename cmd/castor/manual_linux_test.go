@@ -98,6 +98,7 @@ var protectedRecipes = []recipe{
 			"until castor topic create orders; do sleep 1; done",
 	},
 	{page: "docs/deploy/security.md", marker: "user check"},
+	{page: "docs/deploy/security.md", marker: "-keep-old", want: "Ended the old password"},
 	{page: "docs/deploy/security.md", marker: "castor doctor"},
 	{
 		page: "docs/operate/history.md", marker: "castor history",
@@ -166,6 +167,7 @@ func (c *cluster) neighbour(n byte) string {
 var comparedElsewhere = map[string]string{
 	"docs/deploy/hosts.md":         "tests/deploy/test_hosts.py",
 	"docs/deploy/kubernetes.md":    "tests/deploy/test_chart.py",
+	"docs/deploy/rotation.md":      "tests/deploy/hosts_under_load.py",
 	"docs/deploy/sites.md":         "tests/deploy/test_hosts.py",
 	"docs/migrate/mirror.md":       "app/mirror/manual_test.go",
 	"docs/migrate/move.md":         "tests/clients/migration/move.py",

@@ -14,7 +14,7 @@ import (
 var profileUsers = []string{
 	"status", "find", "history", "produce", "consume", "bundle", "admin", "doctor", "group", "host", "export", "apply",
 	"backup", "bench", "console", "topic", "consumer", "user", "config", "deadletter", "missed", "quota", "upgrade",
-	"kube", "site",
+	"kube", "site", "rotate",
 }
 
 func usesProfile(castor *cli.Command, args []string) bool {

@@ -1,4 +1,4 @@
-"""Drains, partitions, loses and replaces a host under official clients of both protocols, and prints their gaps."""
+"""Takes a cluster of hosts through mishaps and planned work under official clients, and prints their gaps."""
 
 import itertools
 import re
@@ -7,24 +7,21 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from tests.deploy.operator_site import ADDRESS, HERE, SITE, SiteTest
-from tests.lib import REPOSITORY, builds
+from tests.lib import REPOSITORY, builds, manual
 from tests.lib.checks import eventually, wait
 from tests.lib.drivers import Driver
 
 CALM_SECONDS = 8  # Of steady traffic after each step. It exceeds the floors.
 # The longest gaps of the remoting client when the master's host is lost, in seconds: floor and aim.
 TARGETS = {"acked": (4, 1.5), "received": (6, 2.5)}
+# It prints the ids of all processes of the first hosts.
+STARTS = "for host in mq0 mq1 mq2; do ssh $host pgrep -u castor; done"
 
 
 class HostsUnderLoadTest(SiteTest):
     def test_no_message_is_missed(self) -> None:
-        self.open_site("mq0", "mq1", "mq2", "mq3")
-        self.follow("Three hosts")
-        self.follow("Connecting an application")
-        self.operate("mqadmin updateSubGroup -c DefaultCluster -g shop-grpc")
+        self.open_cluster("mq3")
         self.start_clients()
-        self.missed_floors: list[object] = []
-
         with self.step("drains and restarts", may_fail=False):
             self.assertEqual(self.follow("Restarting a host").count("is in service again"), 3)
         with self.step("restarts without a drain", may_fail=False):
@@ -44,6 +41,36 @@ class HostsUnderLoadTest(SiteTest):
         self.assertNotIn("mq0", self.operate("castor status"))
         self.check_deliveries()
         self.assertEqual(self.missed_floors, [])
+
+    def test_the_cluster_rotates_and_grows(self) -> None:
+        page = "deploy/rotation.md"
+        self.open_cluster("mq4", "mq5", "mq6")
+        begin, finish = manual.blocks(page, "The authority")
+        begun = self.operate(begin)
+        self.start_clients()  # They read ca.pem only now.
+        started = self.operate(STARTS)
+        with self.step("a new authority", may_fail=False):
+            manual.compare(page, "The authority", [begun, self.operate(finish)])
+        with self.step("a new secret, inner password and key"):
+            self.compare("The secret, the inner password and the key", page)
+        with self.step("a second password", may_fail=False):
+            self.operate("echo new-secret | castor user update shop -password-file - -keep-old")
+            self.expect("castor user show shop", "last used")
+        self.assertEqual(self.operate(STARTS), started)
+        with self.step("a further broker group", may_fail=False):
+            self.follow("Adding a broker group")
+        with self.step("the rotations on six hosts"):
+            self.assertEqual(self.follow("The secret, the inner password and the key", page).count("All 6 hosts"), 6)
+        self.expect("castor status", "all is well")
+        self.check_deliveries()
+        self.assertEqual(self.missed_floors, [])
+
+    def open_cluster(self, *spare_hosts: str) -> None:
+        self.open_site("mq0", "mq1", "mq2", *spare_hosts)
+        self.follow("Three hosts")
+        self.follow("Connecting an application")
+        self.operate("mqadmin updateSubGroup -c DefaultCluster -g shop-grpc")
+        self.missed_floors: list[object] = []
 
     def start_clients(self) -> None:
         page = (REPOSITORY / "docs/develop/connecting.md").read_text()

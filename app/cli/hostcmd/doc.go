@@ -10,4 +10,7 @@
 // of the controllers and a name server. castor host replace removes the old host only after the new
 // one is in sync. It removes the old replicas last, because they are how a repeated command finds
 // its work.
+//
+// castor rotate replaces a secret in steps (rotation.go). It records the rotation in the folder first, then
+// writes each step into the folder, and begins the next only when every host says that it uses the files.
 package hostcmd

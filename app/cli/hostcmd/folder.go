@@ -28,19 +28,19 @@ import (
 // The files of the cluster's folder. Each host gets a copy of the first six.
 const (
 	settingsFile     = "castor.conf"
-	secretFile       = "cluster.secret"
+	secretFile       = host.SecretFile
 	adminFile        = "admin.json"
-	innerFile        = "inner.json"
+	innerFile        = host.InnerFile
 	authKeyFile      = host.KeyFile
-	authorityFile    = "ca.pem"
+	authorityFile    = host.AuthorityFile
 	authorityKeyFile = "ca.key"
 	profileFile      = "profile"
 )
 
 // The further files of a host's folder.
 const (
-	certFile       = "server.pem"
-	keyFile        = "server.key"
+	certFile       = host.CertificateFile
+	keyFile        = host.PrivateKeyFile
 	installFile    = "install"
 	keepalivedFile = "keepalived.conf"
 )
