@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -23,6 +24,8 @@ type Env struct {
 	Net            netw.Network // Nil is the machine's.
 	// LocalNameServer is tried if no name server is given. It may be empty.
 	LocalNameServer string
+	// Attended says that a person answers questions on Stdin, although that is no terminal.
+	Attended bool
 }
 
 // OS returns the environment of this process.
@@ -83,10 +86,40 @@ func typedAtShell(fd int) bool {
 	return err == nil && foreground == os.Getpid() && session != os.Getpid() && string(parent) != "sudo\n"
 }
 
+// IsAttended reports whether a person has typed the command, and so can be asked.
+func (e Env) IsAttended() bool {
+	isTyped := control(e.Stdin, typedAtShell) && IsTerminal(e.Stdout) && IsTerminal(e.Stderr)
+	return e.Attended || isTyped
+}
+
+// Converse runs a command that may ask, by the rule of change.Dialog. Each run gets its
+// environment.
+func (e Env) Converse(command func(Env, *change.Dialog) error) error {
+	return change.Converse(func(d *change.Dialog) error {
+		run := e
+		run.Attended = e.IsAttended()
+		run.Stdout = d.Output(e.Stdout)
+		run.Stderr = d.Output(e.Stderr)
+		return command(run, d)
+	})
+}
+
+// Agree is Confirm within Converse. loss also states the terms of its question.
+func (e Env) Agree(ctx context.Context, d *change.Dialog, loss func(*change.Terms) string) error {
+	if !e.IsAttended() {
+		return nil
+	}
+	var terms change.Terms
+	text := loss(&terms)
+	return d.Confirm(text, terms, func(question string) error {
+		return e.Confirm(ctx, func() string { return question })
+	})
+}
+
 // Confirm tells what a command is about to destroy and asks whether to go on, if a person has typed
 // it. Otherwise it returns nil without calling loss. An empty loss needs no question.
 func (e Env) Confirm(ctx context.Context, loss func() string) error {
-	if !control(e.Stdin, typedAtShell) || !IsTerminal(e.Stdout) || !IsTerminal(e.Stderr) {
+	if !e.IsAttended() {
 		return nil
 	}
 	text := loss()

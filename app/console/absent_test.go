@@ -56,7 +56,8 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 	}
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "will take the change over")
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes&broker=a", "Done")
-	v.expect("POST /dead/dismiss?group=billing", "confirmed=yes", "the change has reached a, but not b")
+	v.ask("/dead/dismiss?group=billing", "", "b has no master, so nothing changes there")(
+		"made only in part.*the change has reached a, but not b.*Try again")
 	v.expect("POST /reset?group=billing&topic=orders&to=end", "confirmed=yes", "the change has reached a, but not b")
 	v.expect("POST /topic/delete?topic=orders", "confirmed=yes", "will take the change over")
 }

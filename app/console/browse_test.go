@@ -99,7 +99,7 @@ func TestFiltersAndTail(t *testing.T) {
 	for range pageSize + 7 {
 		s.send("t1", 0, "burst")
 	}
-	s.expect("GET "+tail, "", "passed over here: 7<")
+	check.Equal(t, "the burst", strings.Count(s.bodies(tail), "burst"), pageSize+7)
 
 	s.expect("GET /names?kind=group&q=G", "", `["g1"]`)
 	s.expect("GET /names?kind=user", "", "must be topic or group")
@@ -122,9 +122,9 @@ func TestDeadLettersShowWhatIsStillToDo(t *testing.T) {
 	s.expect("GET /dead/group?group=g2", "", "There is no consumer group g2")
 	s.expect("POST /dead/resend?group=g2", "confirmed=yes", "There is no consumer group g2")
 
-	s.expect("POST /dead/resend?group=g1", "", `name="asked" value="broker-a/0.3"`)
+	answer := s.ask("/dead/resend?group=g1", "", "Resend 2 dead letters")
 	s.kill("late3")
-	s.expect("POST /dead/resend?group=g1", "confirmed=yes&asked=broker-a/0.3", " / 2<")
+	answer(" / 2 ")
 	check.Eventually(t, "the marks", func() bool { return s.bodies(page) == "late3" })
 	check.Equal(t, "resent", s.bodies("/messages?topic=%25RETRY%25g1"), "d2 d0")
 	check.Equal(t, "marks", fmt.Sprint(captures(`class="badge \w+">(.*?)<`, s.get(page+"&show=all"))),

@@ -3,11 +3,9 @@ package console
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -185,36 +183,4 @@ func (r *request) addElections(elections []adminext.Election) {
 		t.add(timeCell(e.TimeMs), e.Group, e.MasterEpoch, e.Master, kind, prose(r.sentence(e.Reason)))
 	}
 	r.addTable("Recent elections", "page", t)
-}
-
-func switchMaster(r *request) error {
-	name := r.text("broker")
-	id := r.number("id", 0, math.MaxInt64)
-	if name == "" {
-		return r.errorf("There is no broker %s.", name)
-	}
-	if r.invalid != nil || !r.confirmed("Make master", "Make replica #%d the master of %s?", id, name) {
-		return r.invalid
-	}
-	return r.redirect(r.changeMasters(adminclient.PerGroup, func(b adminclient.Broker) error {
-		if r.User != "" { // Controllers do not know the brokers' users.
-			u, err := r.admin.User(r.ctx, b.Addr, r.User)
-			if err != nil || u == nil || !strings.EqualFold(u.UserType, "super") {
-				return cmp.Or(ignoring(err, code.NoPermission), r.errorf("Only a super user may switch masters."))
-			}
-		}
-		report, err := status.Read(r.ctx, r.admin, status.Options{Cluster: b.Cluster})
-		if err != nil {
-			return err
-		}
-		for _, q := range report.Quorums {
-			leader := []string{q.Leader}
-			sets, err := r.admin.SyncStateSets(r.ctx, leader, []string{name})
-			if err == nil && sets.ReplicasInfoTable[name].MasterAddress == b.Addr {
-				_, err = r.admin.ElectMaster(r.ctx, leader, b.Cluster, name, id, nil)
-				return err
-			}
-		}
-		return r.errorf("No controller confirms the current master of %s.", name)
-	}), "/")
 }

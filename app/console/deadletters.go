@@ -109,11 +109,7 @@ func (r *request) deadLetters() ([]adminclient.Span, error) {
 // confirmation it leaves out those that have arrived since the question.
 func (r *request) selectedDeadLetters(all bool) ([]adminclient.Span, error) {
 	spans, err := r.deadLetters()
-	if asked := r.cursor("asked"); asked != nil {
-		for i, s := range spans {
-			spans[i].End = max(s.Begin, min(s.End, asked[nameOf(s.Queue)]))
-		}
-	}
+	spans = r.shown().Within().Cut(spans)
 	if err = cmp.Or(err, r.invalid); err == nil && !all {
 		var unmarked []adminclient.Span
 		spans, unmarked, err = r.admin.SplitDeadLetters(r.ctx, r.text("group"), spans)
@@ -137,16 +133,15 @@ func (r *request) noteUnmarked(spans []adminclient.Span) {
 }
 
 // confirmedFor asks a question about spans, with their length and their group as its arguments.
-func (r *request) confirmedFor(spans []adminclient.Span, action, question label, fields ...field) bool {
-	if r.confirmed(action, question, adminclient.CountMessages(spans), r.text("group")) {
+func (r *request) confirmedFor(spans []adminclient.Span, action, question label, choices ...field) bool {
+	r.terms.Bounds = adminclient.BoundsOf(spans)
+	if r.confirmed(action, question, count(adminclient.CountMessages(spans)), r.text("group")) {
 		return true
 	}
-	ends := cursor{}
-	for _, s := range spans {
-		ends[nameOf(s.Queue)] = s.End
-	}
 	f := r.Blocks[0].Form
-	f.Fields = append(append(f.Fields, fields...), hidden("asked", ends.String()))
+	for _, c := range choices { // A repeated question keeps the earlier choice.
+		f.Fields = append(slices.DeleteFunc(f.Fields, func(old field) bool { return old.Name == c.Name }), c)
+	}
 	return false
 }
 
@@ -189,11 +184,11 @@ func showDeadLetters(r *request) error {
 	queue := r.deadLetterQueue(spans)
 	counts := queue.Marks.Count(spans)
 	all := r.text("show") == "all" || counts[adminext.Unknown] > 0
-	count := func(state adminext.State) cell {
+	total := func(state adminext.State) cell {
 		return leastCell(!r.incomplete && counts[adminext.Unknown] == 0, counts[state])
 	}
 	r.add(block{Form: r.withRange(getForm("", hidden("group", group), hidden("show", r.text("show")))), Facts: []fact{
-		{"To do", count(adminext.Dead)}, {"Resent", count(adminext.Resent)}, {"Dismissed", count(adminext.Dismissed)},
+		{"To do", total(adminext.Dead)}, {"Resent", total(adminext.Resent)}, {"Dismissed", total(adminext.Dismissed)},
 	}})
 	r.addDeadLetterActions(counts[adminext.Dead], adminclient.CountMessages(spans), all)
 	t := newTable("Time", "State", "Topic", "Keys", "Attempts", "Reason", "Body", "Message ID", "", "")
@@ -283,38 +278,40 @@ func resendDeadLetters(r *request) error {
 		question = "Resend %d dead letters of %s, even if they were resent or dismissed before?"
 	}
 	// The letters of a deleted consumer group can still go to their topic.
-	if isForGroup := r.http.PostForm.Has("confirmed") && r.text("to") != "topic"; isForGroup {
+	if isForGroup := r.http.PostForm.Has(confirmedField) && r.text("to") != "topic"; isForGroup {
 		if err := r.checkGroup(r.text("group")); err != nil {
 			return err
 		}
 	}
 	spans, err := r.selectedDeadLetters(all)
-	if err != nil || !r.confirmedFor(spans, "Resend", question, choice("Deliver to", "to", "",
+	if err != nil {
+		return err
+	}
+	conclude, err := r.dataRoster(message.DLQPrefix + r.text("group"))
+	if err != nil || !r.confirmedFor(spans, "Resend", question, choice("Deliver to", "to", r.text("to"),
 		option{"", "This consumer group only"}, option{"topic", "The original topic and all its consumer groups"})) {
 		return err
 	}
 	resend := adminclient.Resend{Group: r.text("group"), Spans: spans, ToTopic: r.text("to") == "topic"}
-	var j *job
-	err = r.changeTopicData(message.DLQPrefix+resend.Group, func() error {
-		if j = r.server.jobs.start(r.User, r.bulkClient(), resend); j == nil {
-			return r.errorf("A resend of this consumer group, or too many others, are still running.")
-		}
-		return nil
-	})
-	if err != nil {
-		return err
+	j := r.server.jobs.start(r.User, r.bulkClient(), resend)
+	if j == nil {
+		return r.errorf("A resend of this consumer group, or too many others, are still running.")
 	}
-	return r.redirect(nil, href("/job", "id", j.id))
+	page := href("/job", "id", j.id)
+	r.Actions = []cell{action("Details", page)} // A resend that leaves a broker group out runs all the same.
+	return r.redirect(conclude(nil), page)
 }
 
 func dismissDeadLetters(r *request) error {
 	const text = "Dismiss %d dead letters of %s? They no longer count as to do, but can be resent until they expire."
 	spans, err := r.selectedDeadLetters(false)
+	if err != nil {
+		return err
+	}
+	conclude, err := r.dataRoster(message.DLQPrefix + r.text("group"))
 	if err != nil || !r.confirmedFor(spans, "Dismiss", text) {
 		return err
 	}
-	err = r.changeTopicData(message.DLQPrefix+r.text("group"), func() error {
-		return r.bulkClient().DismissDeadLetters(r.ctx, r.text("group"), spans)
-	})
-	return r.redirect(err, href("/dead/group", "group", r.text("group"), "done", 1))
+	err = r.bulkClient().DismissDeadLetters(r.ctx, r.text("group"), spans)
+	return r.redirect(conclude(err), href("/dead/group", "group", r.text("group"), "done", 1))
 }

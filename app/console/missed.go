@@ -35,7 +35,7 @@ func dismissMissed(r *request) error {
 	brokers = r.admin.WithoutNeighbors(brokers)
 	list, err := adminclient.AskMisses(r.ctx, brokers, q, r.admin.Missed)
 	const text = "Dismiss %d missed messages of %s? They are no longer listed, and raise no alert."
-	if err != nil || !r.confirmed("Dismiss", text, adminclient.CountMissed(list), q.Group) {
+	if err != nil || !r.confirmed("Dismiss", text, count(adminclient.CountMissed(list)), q.Group) {
 		return err
 	}
 	_, err = adminclient.AskMisses(r.ctx, brokers, q, r.admin.DismissMissed)
@@ -44,21 +44,26 @@ func dismissMissed(r *request) error {
 
 func chooseSubscription(r *request) error {
 	r.Title = r.T("Unsubscribe")
-	r.add(block{Form: postForm("/group/unsubscribe", "Unsubscribe",
-		r.groupField("group").required(), r.topicField("topic").required())})
+	r.add(block{Form: r.unsubscribeForm()})
 	return nil
+}
+
+func (r *request) unsubscribeForm() *form {
+	return postForm("/group/unsubscribe", "Unsubscribe",
+		r.groupField("group").required(), r.topicField("topic").required())
 }
 
 func unsubscribe(r *request) error {
 	const question = "Unsubscribe %s from %s? It gives up %d unread messages. You can undo that in the history."
 	group := r.text("group")
+	r.Title = r.T("Unsubscribe")
 	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
 	if err != nil {
 		return err
 	}
 	var approved bool
 	_, err = r.admin.Unsubscribe(r.ctx, roster, group, r.text("topic"), func(n int64) bool {
-		approved = r.confirmed("Unsubscribe", question, group, r.text("topic"), n)
+		approved = r.confirmed("Unsubscribe", question, group, r.text("topic"), count(n))
 		return approved
 	})
 	if !approved {

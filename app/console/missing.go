@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -15,6 +16,7 @@ const maxSimilarNames = 8
 func (r *request) missingGroup(name string, allAnswered bool) error {
 	names, err := r.groupNames()
 	r.warn(err)
+	r.offerRestoration(adminext.GroupSubject + name)
 	r.addSimilar(name, names, "/group", r.groupField("group"))
 	if !allAnswered {
 		return r.errorf("The brokers that answer have no consumer group %s.", abbreviate(name))
@@ -35,6 +37,7 @@ func (r *request) topicBrokers() ([]adminclient.Broker, error) {
 	}
 	names, err := r.topicNames()
 	r.warn(err)
+	r.offerRestoration(adminext.TopicSubject + name)
 	r.addSimilar(name, names, "/topic", r.topicField("topic"))
 	return nil, r.errorf("There is no topic %s, or none of its brokers is running.", abbreviate(name))
 }

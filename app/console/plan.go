@@ -1,8 +1,6 @@
 package console
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/planner"
 	"github.com/castor-mq/castor/app/admin/serverconf"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -24,7 +23,7 @@ func (r *request) editor() (*change.Editor, error) {
 	e := &change.Editor{Client: r.admin, Policy: change.Castor, Roster: roster}
 	name := r.text("broker")
 	if name == "" {
-		r.pending = len(roster.Missing) > 0
+		r.notePending(roster)
 		return e, nil
 	}
 	groups := roster.Groups()
@@ -36,18 +35,20 @@ func (r *request) editor() (*change.Editor, error) {
 	return e, e.Only.Masterless()
 }
 
-// edit makes a change with editor. A broker's warning about a user appears as an error does.
+// notePending makes the page after a change name the broker groups that are down.
+func (r *request) notePending(roster *adminclient.Roster) {
+	if len(roster.Missing) > 0 {
+		r.done = donePending
+	}
+}
+
+// edit makes a change with editor.
 func (r *request) edit(apply func(*change.Editor) error) error {
 	e, err := r.editor()
 	if err != nil {
 		return err
 	}
-	var warned error
-	e.Warn = func(_ adminclient.Broker, _ adminclient.Key, warning string) {
-		warned = errors.New("the user is updated or deleted as asked, but " + warning)
-	}
-	err = apply(e)
-	return cmp.Or(err, warned)
+	return apply(e)
 }
 
 // say returns a sentence of the planner in the viewer's language.
@@ -77,9 +78,10 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 	var rules []string
 	for _, f := range plan.Refusals {
 		if slices.Contains(unacceptable, f.Rule) {
-			return false, sentenceError(r.say(f.Text))
+			return false, r.refusalOf(f)
 		}
 		rules = append(rules, string(f.Rule))
+		r.terms.State(f.Rule)
 	}
 	for _, f := range plan.Refusals {
 		r.notify(bad, "This change does harm:", r.say(f.Text))
@@ -88,18 +90,30 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 		r.notify(caution, "Note:", r.say(f.Text))
 	}
 	if len(rules) == 0 {
-		return !exists || r.confirmed("Save", question, name), nil
+		needsAnswer := exists || r.shown() != nil
+		return !needsAnswer || r.confirmed("Save", question, name), nil
 	}
 	var err error
 	if shown := strings.Join(rules, ","); r.http.PostForm.Get(acceptedField) != shown {
-		if r.http.PostForm.Has("confirmed") {
+		if r.http.PostForm.Has(confirmedField) && r.shown() == nil {
 			err = r.errorf("The confirmation does not cover this harm.")
 		}
-		r.http.PostForm.Del("confirmed")
+		r.http.PostForm.Del(confirmedField)
 		r.http.PostForm.Set(acceptedField, shown)
 		r.http.Form.Set(acceptedField, shown)
 	}
 	return r.confirmed("Save anyway", "Nothing has been saved. Save %q in spite of this?", name), err
+}
+
+// refusalOf blames the field of a finding, if it has one.
+func (r *request) refusalOf(f planner.Finding) error {
+	switch {
+	case f.Rule == planner.StaticQueues, f.Rule == planner.MovesValues:
+		return fieldError{"write", r.say(f.Text)}
+	case slices.Contains(f.Path, schema.KeepFor):
+		return fieldError{"keepFor", r.say(f.Text)}
+	}
+	return sentenceError(r.say(f.Text))
 }
 
 // noteOverrides says which settings are not in force.

@@ -86,8 +86,10 @@ func TestAPostThatIsNotCarriedOutIsNoSuccess(t *testing.T) {
 	_, _, cfg := twoGroups(t, nil)
 	v, stranger := visit(t, Config{Admin: cfg}), visit(t, Config{Admin: cfg, RequireLogin: true})
 	v.await("GET /topic?topic=orders", "", "Next offset")
+	v.expect("POST /users", "user=u&password=secret", "Done")
+	v.expect("POST /rule?user=u", "resource=*&actions=Get&decision=Allow&confirmed=yes", "Done")
 	for _, path := range []string{
-		"/switch?broker=a&id=1", "/user/delete?user=u", "/rule?user=u&resource=*", "/rule/delete?user=u&resource=*",
+		"/user/delete?user=u", "/rule?user=u&resource=*&actions=Get&decision=Deny", "/rule/delete?user=u&resource=*",
 		"/group/edit?group=billing&retries=1", "/group/delete?group=billing", "/group/dismiss?group=billing",
 		"/reset?group=billing&topic=orders&to=end", "/topic/edit?topic=orders&read=2&write=2&perm=4",
 		"/topic/delete?topic=orders", "/quotas?subject=Topic:orders&quota=bytesIn&limit=1",

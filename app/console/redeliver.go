@@ -1,6 +1,8 @@
 package console
 
 import (
+	"errors"
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/find"
 	"github.com/castor-mq/castor/app/admin/redeliver"
 )
@@ -22,6 +24,12 @@ func (r *request) redeliverForm(m *find.Match) *form {
 	return postForm(redeliverURL(m, ""), "Send again", r.groupField("group").required())
 }
 
+func (r *request) sentRedeliverForm() *form {
+	target := href("/message/redeliver", "broker", r.text("broker"), "topic", r.text("topic"),
+		"position", r.text("position"))
+	return postForm(target, "Send again", r.groupField("group").required())
+}
+
 func redeliverMessage(r *request) error {
 	r.Title = r.T("Send again")
 	m, err := r.message()
@@ -31,9 +39,12 @@ func redeliverMessage(r *request) error {
 	client := r.bulkClient()
 	topic := m.Topic()
 	plan, err := redeliver.Plan(r.ctx, client, r.text("group"), topic, m.OffsetID())
-	if err != nil {
+	if errors.Is(err, adminclient.ErrUnsubscribed) || errors.Is(err, adminclient.ErrBroadcasts) {
+		return r.blame("group", err)
+	} else if err != nil {
 		return err
 	}
+	r.terms.State(plan.Warnings, plan.DeadLetter != nil)
 	const question = "Send the message %s of %s to %s again? No other consumer group gets it."
 	if !r.confirmed("Send again", question, abbreviate(m.ID()), plan.Topic, plan.Group) {
 		for _, warning := range plan.Warnings {

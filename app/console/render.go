@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"embed"
-	"errors"
 	"html/template"
 	"net/http"
 	"sync"
@@ -44,11 +43,8 @@ func (r *request) render(err error) {
 		if adminclient.Code(err) == code.NoPermission {
 			status = http.StatusForbidden
 		}
-		detail := r.sentence(err.Error())
-		if own, ok := errors.AsType[sentenceError](err); ok {
-			detail = string(own)
-		}
-		r.Notices = append(r.Notices, notice{bad, "The request failed.", detail})
+		r.addWayOn()
+		r.Notices = append(r.Notices, r.failure(err))
 		r.Title = cmp.Or(r.Title, r.T("Error"))
 	}
 	for _, b := range r.Blocks {

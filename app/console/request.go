@@ -32,7 +32,9 @@ type request struct {
 	session   *session // Nil only on the login page.
 	admin     *adminclient.Client
 	absent    []adminclient.Broker // The broker groups without a master.
-	pending   bool                 // Groups that are down have yet to take the change over.
+	terms     change.Terms         // Those of the question that the handler is about to ask.
+	attempted bool                 // The handler has sent its change to the cluster.
+	done      string               // It replaces the 1 of the parameter "done".
 	responded bool                 // The response is not a page, and has been written.
 	status    int                  // The status of a page without an error.
 	invalid   error                // The first malformed parameter.
@@ -47,7 +49,8 @@ func (r *request) text(name string) string { return strings.TrimSpace(r.raw(name
 func (r *request) number(name string, low, high int64) int64 {
 	n, err := strconv.ParseInt(r.text(name), 10, 64)
 	if err != nil || n < low || n > high {
-		r.invalid = cmp.Or(r.invalid, r.errorf("The value of %s must be a number from %d to %d.", name, low, high))
+		const text = "The value of %s must be a number from %d to %d."
+		r.invalid = cmp.Or(r.invalid, r.refuse(name, text, name, low, high))
 	}
 	return n
 }
@@ -89,38 +92,40 @@ func (r *request) hrefWith(pairs ...any) string {
 	return strings.TrimSuffix(r.http.URL.Path+"?"+query.Encode(), "?")
 }
 
-// donePending is the value of the parameter "done" after a change that a broker group takes over later.
-const donePending = "2"
+// These values of the parameter "done" say more than 1 does.
+const (
+	donePending  = "2" // A broker group takes the change over later.
+	doneServers  = "3" // The servers sign as the user that was changed.
+	doneSwitched = "4" // The parameters "broker" and "id" name the new master.
+)
 
-// redirect sends the browser to target, unless err is set.
+// noteDone confirms the change from which the browser was sent here.
+func (r *request) noteDone() {
+	query := r.http.URL.Query()
+	switch query.Get("done") {
+	case "":
+	case donePending:
+		r.notify(good, "Done. The broker groups that are down will take the change over before serving again.", "")
+	case doneServers:
+		const text = "Done, but the servers sign as this user, and now stop working together. Undo the change."
+		r.notify(caution, text, "")
+	case doneSwitched:
+		id, _ := strconv.Atoi(query.Get("id"))
+		r.notify(good, "Done.", r.T("Replica #%d is the master of %s.", id, abbreviate(query.Get("broker"))))
+	default:
+		r.notify(good, "Done. Lists can take a moment to follow.", "")
+	}
+}
+
+// redirect takes the outcome of a change. It sends the browser to target, unless err is set.
 func (r *request) redirect(err error, target string) error {
+	r.attempted = true
 	if err == nil {
-		if r.pending {
-			target = strings.Replace(target, "done=1", "done="+donePending, 1)
-		}
+		target = strings.Replace(target, "done=1", "done="+cmp.Or(r.done, "1"), 1)
 		http.Redirect(r.w, r.http, target, http.StatusSeeOther)
 		r.responded = true
 	}
 	return err
-}
-
-// confirmed reports whether the user has confirmed the request. If not, it shows the question.
-func (r *request) confirmed(action label, question label, args ...any) bool {
-	r.Title = r.T(action)
-	if r.http.PostForm.Has("confirmed") {
-		return true
-	}
-	f := postForm(r.http.URL.RequestURI(), action, hidden("confirmed", "yes"))
-	for name := range r.http.PostForm {
-		f.Fields = append(f.Fields, hidden(name, r.raw(name)))
-	}
-	f.Danger = true
-	f.Cancel = "/"
-	if from, err := url.Parse(r.http.Referer()); err == nil {
-		f.Cancel = localPath(from.RequestURI())
-	}
-	r.add(block{Question: r.T(question, args...), Form: f})
-	return false
 }
 
 // localPath returns the page of this server that target names, or else "/". It builds the result from the
@@ -152,21 +157,21 @@ func (r *request) audit(err error) {
 	r.server.cfg.Log.Info(r.http.Pattern, fields...)
 }
 
-// changeMasters applies a change that only the console makes to the brokers of editor.
-func (r *request) changeMasters(scope adminclient.Scope, apply func(adminclient.Broker) error) error {
-	return r.edit(func(e *change.Editor) error { return e.Each(scope, apply) })
-}
-
-// changeTopicData runs a change that takes its brokers from a topic's route, which lacks the groups that are down.
-func (r *request) changeTopicData(topic string, apply func() error) error {
+// dataRoster precedes the question of a change that takes its brokers from a topic's route. That
+// lacks the broker groups without a master, so it warns of them. It returns what judges the
+// outcome.
+func (r *request) dataRoster(topic string) (conclude func(error) error, _ error) {
 	if r.text("broker") != "" {
-		return apply()
+		return func(err error) error { return err }, nil
 	}
 	roster, err := r.admin.TopicRoster(r.ctx, topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return roster.Conclude(apply())
+	for _, b := range roster.Missing {
+		r.warnOf("%s has no master, so nothing changes there.", b.Name)
+	}
+	return roster.Conclude, nil
 }
 
 // gather asks all targets concurrently and yields the successes in order. Failures become warnings.

@@ -16,6 +16,7 @@ var replays = []option{
 // planReset returns the reset of the parameters. With "since", a replay keeps the time of its preview.
 func (r *request) planReset() (*adminclient.ResetPlan, error) {
 	reset := adminclient.Reset{Group: r.text("group"), Topic: r.text("topic"), Force: true}
+	reset.Within = r.shown().Within()
 	to := r.text("to")
 	isReplay := slices.ContainsFunc(replays, func(o option) bool { return o.Value == to })
 	switch timed := r.text("time") != ""; {
@@ -27,7 +28,7 @@ func (r *request) planReset() (*adminclient.ResetPlan, error) {
 	case to == "" && timed:
 		reset.Timestamp = r.timeMs("time", 0)
 	default:
-		return nil, r.errorf("Choose either a time, a replay, the start or the end.")
+		return nil, r.refuse("to", "Choose either a time, a replay, the start or the end.")
 	}
 	if r.invalid != nil {
 		return nil, r.invalid
@@ -96,12 +97,16 @@ func resetOffsets(r *request) error {
 	if err != nil {
 		return err
 	}
+	conclude, err := r.dataRoster(p.Topic)
+	if err != nil {
+		return err
+	}
+	r.terms.StateReset(p)
 	skipped, replayed := adminclient.SumMoves(p.Moves)
-	if !r.confirmed("Reset offsets", question, p.Group, p.Topic, skipped, replayed) {
+	if !r.confirmed("Reset offsets", question, p.Group, p.Topic, figure(skipped), figure(replayed)) {
 		return nil
 	}
-	err = r.changeTopicData(p.Topic, func() error { return r.admin.ApplyReset(r.ctx, p) })
-	return r.redirect(err, href("/group", "group", p.Group, "done", 1))
+	return r.redirect(conclude(r.admin.ApplyReset(r.ctx, p)), href("/group", "group", p.Group, "done", 1))
 }
 
 // replayAction leads to the preview of a replay, or first to the choice of its topic.

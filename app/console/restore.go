@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -58,6 +59,11 @@ func restoreDeletion(r *request) error {
 	if err != nil {
 		return err
 	}
+	r.stateRestoration(plan)
+	if !r.isCovered() {
+		r.showRestoration(plan)
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(r.ctx, restoreWait)
 	defer cancel()
 	before := countRestored(plan)
@@ -77,6 +83,25 @@ func restoreDeletion(r *request) error {
 	}
 	r.showRestoration(plan)
 	return err
+}
+
+// stateRestoration sets the terms under which the page of a deletion offers to restore it.
+func (r *request) stateRestoration(plan *adminclient.RestorePlan) {
+	r.terms = change.Terms{}
+	r.terms.Count(int64(len(plan.Losses)), int64(len(plan.Gaps)))
+}
+
+// offerRestoration leads from the page of a name that does not exist to its last deletion, if that
+// is kept.
+func (r *request) offerRestoration(subject string) {
+	plan, err := r.admin.PlanRestore(r.ctx, adminclient.RestoreQuery{Subject: subject})
+	if err == nil && !plan.Done() {
+		d := plan.Selected()
+		r.add(block{
+			Heading: r.T("It was deleted"), Facts: []fact{{"Deleted", timeCell(d.TimeMs)}},
+			Actions: []cell{action("Restore", href("/restore", "subject", subject, "id", d.ID))},
+		})
+	}
 }
 
 func countRestored(plan *adminclient.RestorePlan) (parts int) {
@@ -118,7 +143,8 @@ func (r *request) showRestoration(plan *adminclient.RestorePlan) {
 	case plan.Done() && len(plan.Gaps) == 0:
 		r.notify(good, "It is restored.", "")
 	default:
-		card.Form = postForm(href("/restore", "subject", d.Subject, "id", d.ID), "Restore")
+		r.stateRestoration(plan)
+		card.Form = postForm(href("/restore", "subject", d.Subject, "id", d.ID), "Restore", r.termsField())
 	}
 	r.add(card)
 	wayOn := plan.WayOn()

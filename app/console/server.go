@@ -209,11 +209,7 @@ func (s *Server) answer(w http.ResponseWriter, req *http.Request, handler func(*
 		r.demandLogin()
 		return
 	}
-	if req.URL.Query().Get("done") == donePending {
-		r.notify(good, "Done. The broker groups that are down will take the change over before serving again.", "")
-	} else if req.URL.Query().Has("done") {
-		r.notify(good, "Done. Lists can take a moment to follow.", "")
-	}
+	r.noteDone()
 	err := req.ParseForm()
 	if err == nil {
 		if !slices.Contains(withoutSums, req.URL.Path) {

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -211,13 +210,14 @@ func sendMessage(r *request) error {
 		return err
 	}
 	if result.Status != "SEND_OK" {
-		return errors.New(result.Status)
+		r.notify(caution, "The message is stored, but not as safely as the broker promises.", result.Status)
+		return nil
 	}
 	if q.IsLogical() { // Its leader has stored the message.
-		brokers, err := r.admin.TopicBrokers(r.ctx, q.Topic)
+		brokers, _ := r.admin.TopicBrokers(r.ctx, q.Topic) // The message is sent in any case.
 		i := slices.IndexFunc(brokers, func(b adminclient.Broker) bool { return b.Addr == q.Addr })
 		if i < 0 {
-			return r.redirect(err, href("/topic", "topic", q.Topic, "done", 1))
+			return r.redirect(nil, href("/topic", "topic", q.Topic, "done", 1))
 		}
 		q.BrokerName = brokers[i].Name
 	}

@@ -245,6 +245,7 @@ type field struct {
 	Options           []option
 	Suggest           string // The kind of name to suggest.
 	Example, Note     string
+	Error             string // Why the value was refused.
 }
 
 // option is a choice of a select field. Without a label it shows its value.
@@ -281,6 +282,15 @@ func choice(text label, name string, value any, options ...option) field {
 func (f field) withValues(values ...string) field {
 	for _, value := range values {
 		f.Options = append(f.Options, option{Value: value})
+	}
+	return f
+}
+
+// withValue returns the field with another value, which a select field then offers.
+func (f field) withValue(value string) field {
+	f.Value = value
+	if f.Type == "select" {
+		f.Options = choice(f.Label, f.Name, value, f.Options...).Options
 	}
 	return f
 }

@@ -71,7 +71,25 @@ func (r *Roster) Judge(scope Scope, o Outcome) error {
 	if len(o.Reached) == 0 {
 		return fmt.Errorf("%w; the change has not reached %s", err, without)
 	}
-	return fmt.Errorf("%w; the change has reached %s, but not %s", err, strings.Join(o.Reached, ", "), without)
+	reached := strings.Join(o.Reached, ", ")
+	return MadeInPart(fmt.Errorf("%w; the change has reached %s, but not %s", err, reached, without))
+}
+
+// MadeInPart marks the error of a change of which some steps have succeeded.
+func MadeInPart(err error) error { return madeInPart{err} }
+
+type madeInPart struct{ error }
+
+func (e madeInPart) Unwrap() error { return e.error }
+
+// IsMadeInPart reports whether a change that has ended with err was made in some steps or on some
+// servers.
+func IsMadeInPart(err error) bool {
+	if _, isPart := errors.AsType[madeInPart](err); isPart {
+		return true
+	}
+	some, _ := errors.AsType[*PartialError](err)
+	return some != nil && len(some.Failures) < some.Total
 }
 
 // Conclude is Judge for a change that has found its brokers in another way, and has ended with err.

@@ -1,11 +1,14 @@
 package adminclient
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -56,4 +59,11 @@ func ForEach[T any](targets []T, f func(T) error) error {
 		return failures[0]
 	}
 	return &PartialError{Total: len(targets), Failures: failures}
+}
+
+// IsUnconfirmed reports whether a change that has ended with err may take effect all the same.
+// Brokers have no code of their own for a change that they have logged and could not confirm.
+func IsUnconfirmed(err error) bool {
+	isUnanswered := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, remoting.ErrClosed)
+	return isUnanswered || Code(err) == code.ServiceNotAvailable || Code(err) == code.SystemError
 }

@@ -140,6 +140,9 @@ type Reset struct {
 	Group, Topic string
 	Timestamp    int64 // Unix milliseconds, or Latest.
 	Force        bool  // Offsets may also move forward.
+	// Within, unless it is nil, has the bounds of an earlier plan, beyond which PlanReset skips
+	// nothing.
+	Within *Bounds
 }
 
 // ResetOffsets moves a group's offsets and returns the new ones, also if some brokers fail.

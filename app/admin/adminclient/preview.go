@@ -4,13 +4,17 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // OffsetMove is the effect of a reset on one queue.
@@ -95,7 +99,13 @@ type ResetPlan struct {
 	closed, final []string
 
 	brokers []Broker
-	byQueue bool // The moves differ from what the brokers would make of the time.
+	byQueue bool // Some queues must stay as they are.
+	// plannedMs is the time of the plan, or of the earlier one within whose bounds it stays.
+	plannedMs int64
+	// isBounded is set if those bounds have kept a message from being skipped.
+	isBounded bool
+	// retryEnds has the offsets up to which the queues of SkippedRetries are skipped.
+	retryEnds map[body.MessageQueue]int64
 }
 
 // PreviewReset is PlanReset for a topic that the group must have consumed before.
@@ -113,7 +123,10 @@ func (c *Client) PlanReset(ctx context.Context, brokers []Broker, r Reset) (*Res
 	if err != nil {
 		return nil, err
 	}
-	p := &ResetPlan{Reset: r}
+	p := &ResetPlan{Reset: r, plannedMs: c.Clock.NowMs(), retryEnds: map[body.MessageQueue]int64{}}
+	if r.Within != nil {
+		p.plannedMs = r.Within.AtMs
+	}
 	p.NewTopic = !slices.Contains(groups, r.Group) && r.Topic != message.RetryPrefix+r.Group
 	for _, b := range brokers {
 		if c.IsNeighbor(b) && c.isClosedTo(ctx, b, r) {
@@ -129,12 +142,14 @@ func (c *Client) PlanReset(ctx context.Context, brokers []Broker, r Reset) (*Res
 		if len(list) > 0 {
 			backlog = list[0]
 		}
-		p.addBacklog(&backlog, backlog.Retries > 0 && c.skipsRetries(ctx, b, r))
+		p.addBacklog(b.Name, &backlog, backlog.Retries > 0 && c.skipsRetries(ctx, b, r))
 		moves, err := c.planMoves(ctx, b, r, backlog.Queues)
 		if err != nil {
 			return nil, err
 		}
-		p.Moves = append(p.Moves, moves...)
+		for _, m := range moves {
+			p.addMove(m)
+		}
 	}
 	if len(p.brokers) == 0 && len(p.closed) > 0 {
 		return nil, fmt.Errorf("the consumer group %s cannot read %s on any broker group", r.Group, r.Topic)
@@ -162,7 +177,48 @@ func (c *Client) skipsRetries(ctx context.Context, b Broker, r Reset) bool {
 	return s.Config["useServerSideResetOffset"] != "false"
 }
 
-func (p *ResetPlan) addBacklog(b *adminext.Backlog, skipsRetries bool) {
+// addMove keeps a move within the bounds. Those never take back a group that has passed them by
+// itself.
+func (p *ResetPlan) addMove(m OffsetMove) {
+	if end, isBound := p.Within.end(m.Queue.MessageQueue); isBound && m.To > max(end, m.From) {
+		m.To = max(end, m.From)
+		p.isBounded = true
+	}
+	p.Moves = append(p.Moves, m)
+}
+
+// addRetries skips the retries in a queue that lie within the bounds.
+func (p *ResetPlan) addRetries(broker string, q adminext.QueueBacklog) {
+	queue := body.MessageQueue{Topic: q.Topic, BrokerName: broker, QueueID: q.ID}
+	end := q.MaxOffset
+	if shown, _ := p.Within.end(queue); p.Within != nil {
+		end = min(end, shown)
+	}
+	if skipped := q.Lag - (q.MaxOffset - end); skipped > 0 {
+		p.KeptRetries -= skipped
+		p.SkippedRetries += skipped
+		p.retryEnds[queue] = end
+	}
+}
+
+// Bounds returns the offsets up to which the plan goes.
+func (p *ResetPlan) Bounds() *Bounds {
+	b := &Bounds{AtMs: p.plannedMs, Ends: map[string]int64{}}
+	for q, end := range p.targets() {
+		b.Ends[boundKey(q)] = end
+	}
+	return b
+}
+
+func (p *ResetPlan) targets() map[body.MessageQueue]int64 {
+	targets := maps.Clone(p.retryEnds)
+	for _, m := range p.Moves {
+		targets[m.Queue.MessageQueue] = m.To
+	}
+	return targets
+}
+
+func (p *ResetPlan) addBacklog(broker string, b *adminext.Backlog, skipsRetries bool) {
 	p.MoreRetries = p.MoreRetries || b.MoreRetries || b.Denied
 	p.Online = p.Online || b.Clients > 0
 	p.Broadcast = p.Broadcast || b.Broadcast
@@ -175,8 +231,7 @@ func (p *ResetPlan) addBacklog(b *adminext.Backlog, skipsRetries bool) {
 		case q.Topic == p.Topic, isPopped && origin != p.Topic:
 			p.KeptRetries -= q.Lag
 		case isPopped && skipsRetries:
-			p.KeptRetries -= q.Lag
-			p.SkippedRetries += q.Lag
+			p.addRetries(broker, q)
 		}
 	}
 }
@@ -219,6 +274,7 @@ func (p *ResetPlan) AvoidSkips() {
 	p.byQueue = skipped+p.SkippedRetries > 0
 	p.KeptRetries += p.SkippedRetries
 	p.SkippedRetries = 0
+	clear(p.retryEnds)
 	for i, m := range p.Moves {
 		p.Moves[i] = m.withoutSkips()
 	}
@@ -227,8 +283,7 @@ func (p *ResetPlan) AvoidSkips() {
 // ApplyReset carries a plan out.
 func (c *Client) ApplyReset(ctx context.Context, p *ResetPlan) error {
 	if !p.byQueue {
-		_, err := c.ResetOffsets(ctx, p.brokers, p.Reset)
-		return err
+		return ForEach(p.brokers, func(b Broker) error { return c.applyAtOnce(ctx, p, b) })
 	}
 	id := rand.Text()
 	return ForEach(p.brokers, func(b Broker) error {
@@ -241,6 +296,39 @@ func (c *Client) ApplyReset(ctx context.Context, p *ResetPlan) error {
 			}
 		}
 		return nil
+	})
+}
+
+// applyAtOnce resets all queues of a broker group with one request. That names the offsets of the
+// plan. A broker that takes none finds them itself, by the time of the plan if messages have
+// arrived since.
+func (c *Client) applyAtOnce(ctx context.Context, p *ResetPlan, b Broker) error {
+	last, err := c.LastReset(ctx, b.Addr, p.Group, p.Topic)
+	if err != nil && Code(err) == 0 {
+		return err
+	}
+	if !last.TakesTargets || !p.Force || p.Broadcast {
+		r := p.Reset
+		if p.isBounded {
+			r.Timestamp = p.plannedMs
+		}
+		_, err := c.ResetOffsets(ctx, []Broker{b}, r)
+		return err
+	}
+	targets := adminext.ResetTargets{p.Topic: {}}
+	for q, offset := range p.targets() {
+		if q.BrokerName != b.Name {
+			continue
+		}
+		if targets[q.Topic] == nil {
+			targets[q.Topic] = map[int32]int64{}
+		}
+		targets[q.Topic][q.QueueID] = offset
+	}
+	h := &header.ResetOffsetRequest{Group: p.Group, Topic: p.Topic, Timestamp: p.Timestamp, IsForce: true}
+	return c.Do(ctx, b.Addr, request{
+		Code: code.InvokeBrokerToResetOffset, Header: rocketmq.WithFields(h, adminext.TargetsField, "true"),
+		Body: fastjson.Marshal(&targets),
 	})
 }
 

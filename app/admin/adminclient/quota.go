@@ -36,6 +36,16 @@ func NoLimits() map[string]int64 {
 // MissingSubjects returns a remark for each name such as Topic:Orders, Group:billing or User:alice that is known
 // to exist on none of the masters. It passes over patterns and other kinds.
 func (c *Client) MissingSubjects(ctx context.Context, masters []Broker, subjects []string) (missing []string) {
+	hints := c.FindMissing(ctx, masters, subjects)
+	for _, subject := range slices.Sorted(maps.Keys(hints)) {
+		missing = append(missing, fmt.Sprintf("%q does not exist%s", subject, hints[subject]))
+	}
+	return missing
+}
+
+// FindMissing returns the subjects of MissingSubjects, each with its nearest.Hint.
+func (c *Client) FindMissing(ctx context.Context, masters []Broker, subjects []string) map[string]string {
+	missing := map[string]string{}
 	known := map[string][]string{} // By kind.
 	failures := map[string]error{}
 	for _, subject := range slices.Compact(slices.Sorted(slices.Values(subjects))) {
@@ -54,7 +64,7 @@ func (c *Client) MissingSubjects(ctx context.Context, masters []Broker, subjects
 		unlisted := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsLMQGroup(name)
 		isKnown := len(masters) > 0 && failures[kind] == nil
 		if isKnown && !slices.Contains(known[kind], name) && !unlisted {
-			missing = append(missing, fmt.Sprintf("%q does not exist%s", subject, nearest.Hint(name, known[kind])))
+			missing[subject] = nearest.Hint(name, known[kind])
 		}
 	}
 	return missing

@@ -112,7 +112,7 @@ func (c *Client) Redeliver(ctx context.Context, r *Redelivery) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastMarkTimeout)
 	defer cancel()
 	if err := c.markDeadLetters(ctx, r.Group, r.DeadLetter, adminext.Resent); err != nil {
-		return fmt.Errorf("the message was sent, but its dead letter still counts as open: %w", err)
+		return MadeInPart(fmt.Errorf("the message was sent, but its dead letter still counts as open: %w", err))
 	}
 	return nil
 }

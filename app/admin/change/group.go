@@ -159,5 +159,5 @@ func (e *Editor) reportLeft(ctx context.Context, refused map[string]error) error
 	if len(failures) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the consumer group is deleted, but %w", errors.Join(failures...))
+	return adminclient.MadeInPart(fmt.Errorf("the consumer group is deleted, but %w", errors.Join(failures...)))
 }

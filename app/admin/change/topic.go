@@ -145,7 +145,8 @@ func (e *Editor) DeleteTopic(ctx context.Context, name string) error {
 		})
 	}
 	if !e.AwaitRoute(ctx, name, isGone) {
-		return fmt.Errorf("the brokers have deleted the topic, but the name servers still list it: %w", err)
+		err = fmt.Errorf("the brokers have deleted the topic, but the name servers still list it: %w", err)
+		return adminclient.MadeInPart(err)
 	}
 	return nil
 }

@@ -14,6 +14,14 @@ import (
 )
 
 func (t *tool) apply(ctx context.Context, f *file, o applyOptions) error {
+	return t.Converse(func(env cli.Env, dialog *change.Dialog) error {
+		run := *t
+		run.Env = env
+		return run.applyOnce(ctx, dialog, f, o)
+	})
+}
+
+func (t *tool) applyOnce(ctx context.Context, dialog *change.Dialog, f *file, o applyOptions) error {
 	p, err := t.plan(ctx, f, o)
 	if err != nil {
 		return err
@@ -32,16 +40,16 @@ func (t *tool) apply(ctx context.Context, f *file, o applyOptions) error {
 		return err
 	}
 	if !o.yes {
-		if agreed, err := cli.Ask(ctx, t.Stdin, t.Stdout, "Change "+p.cluster+"?"); err != nil || !agreed {
-			return errors.Join(cli.ErrDeclined, err)
-		}
-		// The answer may have taken long, and a write replaces a whole setting.
-		shown := p.changes.text("", n)
-		if p, err = t.plan(ctx, f, o); err != nil {
+		var terms change.Terms
+		terms.State(p.changes.text("", n))
+		err := dialog.Confirm("Change "+p.cluster+"?", terms, func(question string) error {
+			if agreed, err := cli.Ask(ctx, t.Stdin, t.Stdout, question); err != nil || !agreed {
+				return errors.Join(cli.ErrDeclined, err)
+			}
+			return nil
+		})
+		if err != nil {
 			return err
-		}
-		if p.changes.text("", n) != shown {
-			return errors.New("nothing was changed, because the differences are no longer those shown; run it again")
 		}
 	}
 	if err = t.write(ctx, p); err == nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
@@ -378,9 +379,12 @@ func TestApplyLooksAgainAfterItsQuestionAndAtTheEnd(t *testing.T) {
 		f := start(t, nil)
 		path := f.save("asked.yaml", "topics: {T: }")
 		env := cli.Env{Getenv: f.getenv, Net: f.Net, Stdin: strings.NewReader("yes\n"), Stderr: io.Discard}
-		env.Stdout = asking(func() { f.apply("topics: {Late: }", "", applied) })
+		var printed strings.Builder
+		meanwhile := asking(sync.OnceFunc(func() { f.apply("topics: {Late: }", "", applied) }))
+		env.Stdout = io.MultiWriter(&printed, meanwhile)
 		err := ApplyCommand(env).Run(t.Context(), []string{"-prune", "-f", path})
-		expect(t, fmt.Sprint(err), "no longer those shown")
+		expect(t, fmt.Sprint(err), "not confirmed")
+		expect(t, printed.String(), "Late", "The cluster has changed since the question")
 		expect(t, f.export(), "Late:", "!  T:")
 
 		cfg := f.client.Config

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/cli"
 )
 
@@ -23,11 +24,11 @@ const (
 // actionFlags holds -dry-run, -json and -yes.
 type actionFlags struct {
 	dryRun, asJSON *bool
-	confirm        func(ctx context.Context, t *tool, loss func() string) error
+	agree          agreement
 }
 
 func newActionFlags(flags *flag.FlagSet) actionFlags {
-	return actionFlags{flags.Bool("dry-run", false, "only show the effect"), cli.JSONFlag(flags), confirmFlag(flags)}
+	return actionFlags{flags.Bool("dry-run", false, "only show the effect"), cli.JSONFlag(flags), agreeFlag(flags)}
 }
 
 // bulkAction resends or dismisses some messages.
@@ -36,6 +37,8 @@ type bulkAction struct {
 	noun       string // What is counted, in the singular.
 	rest       string // What follows the noun.
 	total      int64
+	// bounds, which may be nil, is where the messages end.
+	bounds *adminclient.Bounds
 	// run calls progress with the number of messages that it has just handled.
 	run func(progress func(int64)) error
 }
@@ -49,11 +52,17 @@ func (t *tool) act(ctx context.Context, f actionFlags, a bulkAction) error {
 			return fmt.Sprintf("This would %s %s\n%s", a.verb, object, dryRunNote)
 		})
 	}
-	if err := f.confirm(ctx, t, func() string { return "This will " + a.verb + " " + object }); err != nil {
+	err := f.agree(ctx, t, func(terms *change.Terms) string {
+		terms.State(a.rest)
+		terms.Count(a.total)
+		terms.Bounds = a.bounds
+		return "This will " + a.verb + " " + object
+	})
+	if err != nil {
 		return err
 	}
 	var done int64
-	err := a.run(func(n int64) {
+	err = a.run(func(n int64) {
 		done += n
 		if n == 1 && done%resendsPerNote == 0 {
 			t.Remarkf("%d of %d", done, a.total)

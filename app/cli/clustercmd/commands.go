@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/base/printable"
@@ -18,6 +19,7 @@ type tool struct {
 	client   *adminclient.Client
 	operands []string
 	operand  string // The first of them.
+	dialog   *change.Dialog
 
 	cluster      string   // It is empty if the name servers are to know only one.
 	namesCluster bool     // The flag has chosen it.
@@ -69,7 +71,7 @@ topic and the queue that it names, and a repeated line with an id is sent once.`
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 	name := c.Name // A closure that used c would move all of it to the heap.
 	wanted := c.Operands
-	c.Run = func(ctx context.Context, args []string) error {
+	runOnce := func(ctx context.Context, env cli.Env, dialog *change.Dialog, args []string) error {
 		flags := flag.NewFlagSet("castor "+name, flag.ContinueOnError)
 		flags.SetOutput(env.Stderr)
 		nameServers := cli.NameServerFlag(flags)
@@ -83,11 +85,16 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 			return err
 		}
 		defer closeAll()
-		t := &tool{Env: env, client: client, operands: operands}
+		t := &tool{Env: env, client: client, operands: operands, dialog: dialog}
 		if len(operands) > 0 {
 			t.operand = operands[0]
 		}
-		return printable.Error(run(ctx, t))
+		return run(ctx, t)
+	}
+	c.Run = func(ctx context.Context, args []string) error {
+		return printable.Error(env.Converse(func(env cli.Env, dialog *change.Dialog) error {
+			return runOnce(ctx, env, dialog, args)
+		}))
 	}
 	return c
 }

@@ -263,7 +263,10 @@ func defineUnsubscribe(flags *flag.FlagSet) func(context.Context, *tool) error {
 		var declined error
 		n, err := t.client.Unsubscribe(ctx, r, t.operand, *topic, func(n int64) bool {
 			if !*action.dryRun {
-				declined = action.confirm(ctx, t, func() string { return effect("will give", n) })
+				declined = action.agree(ctx, t, func(terms *change.Terms) string {
+					terms.Count(n)
+					return effect("will give", n)
+				})
 			}
 			return !*action.dryRun && declined == nil
 		})

@@ -227,15 +227,36 @@ func (t *tool) done(r *adminclient.Roster, format string, args ...any) error {
 	return t.Print(text)
 }
 
-// confirmFlag adds -yes, and returns a function that asks a person whether to accept a loss.
-func confirmFlag(flags *flag.FlagSet) func(ctx context.Context, t *tool, loss func() string) error {
+// agreement asks a person whether to accept a loss, by the rule of change.Dialog. loss states the
+// terms.
+type agreement func(ctx context.Context, t *tool, loss func(*change.Terms) string) error
+
+// agreeFlag adds -yes.
+func agreeFlag(flags *flag.FlagSet) agreement {
 	yes := flags.Bool("yes", false, "do not ask")
-	return func(ctx context.Context, t *tool, loss func() string) error {
+	return func(ctx context.Context, t *tool, loss func(*change.Terms) string) error {
 		if *yes {
 			return nil
 		}
-		return t.Confirm(ctx, loss)
+		return t.Agree(ctx, t.dialog, func(terms *change.Terms) string {
+			terms.State(len(t.gaps))
+			return loss(terms)
+		})
 	}
+}
+
+// confirm is for a loss whose whole text must stay as it was shown.
+func (agree agreement) confirm(ctx context.Context, t *tool, loss func() string) error {
+	return agree(ctx, t, func(terms *change.Terms) string {
+		text := loss()
+		terms.State(text)
+		return text
+	})
+}
+
+// confirmFlag adds -yes, and returns agreement.confirm.
+func confirmFlag(flags *flag.FlagSet) func(ctx context.Context, t *tool, loss func() string) error {
+	return agreeFlag(flags).confirm
 }
 
 // updates has the changes of the broker groups that need one, by name.

@@ -178,7 +178,7 @@ func (t *tool) groupOfLetters(
 // an id that it does not find.
 func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, error) {
 	l := &letters{name: t.operand, zone: t.Zone()}
-	fromMs, untilMs, err := f.times.Millis(time.Now(), l.zone)
+	fromMs, untilMs, err := f.times.Millis(t.dialog.Began, l.zone)
 	if err != nil {
 		return nil, err
 	}
@@ -198,6 +198,7 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 		t.noteGap(err)
 	}
 	l.spans = slices.DeleteFunc(l.spans, func(s adminclient.Span) bool { return !hasMaster(r, s.Queue.BrokerName) })
+	l.spans = t.dialog.Shown.Within().Cut(l.spans)
 	if !f.handled {
 		l.spans, l.unmarked, err = t.client.SplitDeadLetters(ctx, t.operand, l.spans)
 		if adminclient.Code(err) == code.RequestCodeNotSupported {
@@ -266,6 +267,7 @@ func letterAction(
 		a := plan(ctx, t, l.spans)
 		a.noun = "dead letter"
 		a.total = adminclient.CountMessages(l.spans)
+		a.bounds = adminclient.BoundsOf(l.spans)
 		return t.act(ctx, action, a)
 	}
 }

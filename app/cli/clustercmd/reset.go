@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/lag"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -154,11 +155,12 @@ func (t *tool) topicMasters(ctx context.Context, r *adminclient.Roster, topic st
 }
 
 func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []adminclient.Broker, f resetFlags) error {
-	ms, err := parseTarget(*f.to, time.Now(), t.Zone())
+	ms, err := parseTarget(*f.to, t.dialog.Began, t.Zone())
 	if err != nil {
 		return err
 	}
 	reset := adminclient.Reset{Group: t.operand, Topic: *f.topic, Timestamp: ms, Force: true}
+	reset.Within = t.dialog.Shown.Within()
 	p, err := t.client.PlanReset(ctx, brokers, reset)
 	switch {
 	case err != nil:
@@ -175,6 +177,7 @@ func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []admin
 		p.AvoidSkips()
 	}
 	report := newResetReport(t.operand, f, p.Moves)
+	report.terms.StateReset(p)
 	if ms > 0 {
 		report.Time = asTime(ms, t.Zone())
 	}
@@ -232,6 +235,10 @@ func (t *tool) undoReset(ctx context.Context, brokers []adminclient.Broker, f re
 		return err
 	}
 	report := newResetReport(u.Group, f, adminclient.UndoMoves(parts, u.Topic))
+	for _, part := range parts {
+		report.terms.State(part.Broker.Name, part.ID, part.TimeMs)
+	}
+	report.terms.Count(report.Skipped)
 	return t.moveOffsets(ctx, brokers, f, report, func() (string, error) {
 		_, err := t.client.UndoReset(ctx, parts, u)
 		return "", err
@@ -264,6 +271,7 @@ func (t *tool) skipMessage(ctx context.Context, brokers []adminclient.Broker, ta
 	report.Skipped = 1 // Also if the offset stays.
 	report.Queues[0].Skipped = 1
 	report.Notes = append(report.Notes, skipNotes(s)...)
+	report.terms.State(s.Message.ID())
 	return t.moveOffsets(ctx, brokers[i:i+1], f, report, func() (string, error) {
 		advice := fmt.Sprintf("For the dead letter: %v\n", cmdline.Build("castor deadletter list %s", t.operand))
 		return advice, t.client.ApplySkip(ctx, s)
@@ -291,7 +299,10 @@ func (t *tool) moveOffsets(
 		text := report.text("would skip", "repeat") + dryRunNote
 		return t.printResult(*f.asJSON, report, func() string { return text })
 	}
-	err := f.confirm(ctx, t, func() string { return strings.TrimSpace(report.summary("will skip", "repeat")) })
+	err := f.agree(ctx, t, func(terms *change.Terms) string {
+		*terms = report.terms
+		return strings.TrimSpace(report.summary("will skip", "repeat"))
+	})
 	if err != nil {
 		return err
 	}
@@ -342,6 +353,8 @@ type resetReport struct {
 	Waiting []string `json:"waiting"`
 	// Ignored names those whose consumers have gone on at offsets of their own.
 	Ignored []string `json:"ignored,omitempty"`
+
+	terms change.Terms // Those of the question.
 }
 
 type queueMove struct {

@@ -137,7 +137,7 @@ func (r *resender) dismiss(ctx context.Context, action actionFlags) error {
 	if len(r.files) == 0 {
 		return r.nothingToDo("no saved message waits")
 	}
-	err := action.confirm(ctx, r.tool, func() string {
+	err := action.agree.confirm(ctx, r.tool, func() string {
 		return r.describeFiles() + "This gives up those of the messages that have not been sent."
 	})
 	if err == nil {

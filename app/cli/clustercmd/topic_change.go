@@ -170,14 +170,13 @@ func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 			cases = append(cases, change.Forced)
 		}
 		err = t.approve(plan, cases...)
-		if err == nil && given.attributes.given[schema.Reserve] != "" {
-			err = confirm(ctx, t, func() string {
-				return fmt.Sprintf("Consumers no longer get the messages of %s that are older than %s hours.",
-					t.operand, given.attributes.given[schema.Reserve])
-			})
-		}
-		if loss := t.keepingLoss(plan); err == nil && loss != "" {
-			err = confirm(ctx, t, func() string { return loss })
+		if err == nil {
+			loss := t.keepingLoss(plan)
+			if hours := given.attributes.given[schema.Reserve]; hours != "" {
+				loss = fmt.Sprintf("Consumers no longer get the messages of %s that are older than %s hours.\n%s",
+					t.operand, hours, loss)
+			}
+			err = confirm(ctx, t, func() string { return strings.TrimSpace(loss) })
 		}
 		if err != nil {
 			return err
@@ -234,7 +233,7 @@ func (t *tool) withDefaultType(ctx context.Context, b adminclient.Broker, topic 
 }
 
 func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
-	confirm := confirmFlag(flags)
+	agree := agreeFlag(flags)
 	return func(ctx context.Context, t *tool) error {
 		if err := t.client.CheckOwnTopic(ctx, t.operand); err != nil {
 			return unchanged("%w", err)
@@ -252,13 +251,18 @@ func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 		} else if !exists {
 			return t.topicNotFound(ctx)
 		}
-		err = confirm(ctx, t, func() string {
+		err = agree(ctx, t, func(terms *change.Terms) string {
 			count := "an unknown number of"
 			if used, err := t.client.TopicUsage(ctx, r.Masters(), t.operand); err == nil {
 				count = asText(used[t.operand].Messages)
+				terms.Count(used[t.operand].Messages)
+			}
+			waiting := t.readWaiting(ctx, r)
+			if waiting != nil {
+				terms.Count(waiting.Timers, waiting.Delayed, waiting.Transactions, waiting.Retries)
 			}
 			return fmt.Sprintf("The topic %s is deleted with its settings and %s messages.", t.operand, count) +
-				waitingRemark(t.readWaiting(ctx, r))
+				waitingRemark(waiting)
 		})
 		if err != nil {
 			return err

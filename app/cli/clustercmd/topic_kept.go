@@ -66,7 +66,8 @@ func (t *tool) warnOfUnprotected(ctx context.Context, brokers []adminclient.Brok
 
 // keepingLoss says which messages a plan no longer keeps, or returns "".
 func (t *tool) keepingLoss(plan *planner.Plan) string {
-	for _, u := range plan.Updates {
+	for _, name := range sortedKeys(plan.Updates) {
+		u := plan.Updates[name]
 		have, _ := u.Have.Topic(t.operand)
 		want := u.Want[adminclient.TopicKey(t.operand)].(body.TopicConfig)
 		names := strings.Join(schema.KeptFor(want.Attributes), ", ")

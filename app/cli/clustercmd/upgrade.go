@@ -43,7 +43,7 @@ func defineUpgradeFinish(flags *flag.FlagSet) func(context.Context, *tool) error
 					format.Current, plain(cmp.Or(strings.Join(s.UnfinishedUpgrades, ", "), "none")), dryRunNote)
 			})
 		}
-		err = action.confirm(ctx, t, func() string {
+		err = action.agree.confirm(ctx, t, func() string {
 			return "No controller or broker can return to an earlier release afterwards."
 		})
 		if err != nil {

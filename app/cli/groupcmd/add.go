@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/admin/planner"
 	"github.com/castor-mq/castor/app/admin/promise"
@@ -53,7 +54,7 @@ func defineAdd(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if o.release {
 			return t.runner().ReleaseHolds(ctx, "add "+t.operands[0], o.dryRun)
 		}
-		return t.add(ctx, t.operands[0], o)
+		return t.converse(func() error { return t.add(ctx, t.operands[0], o) })
 	}
 }
 
@@ -80,11 +81,11 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		t.printf("%s needs no change.\n", name)
 		return nil
 	case !o.dryRun:
-		if err := t.agree("Change "+name+"?", h, &o.holdOptions); err != nil {
+		if err := t.agree("Change "+name+"?", p.terms(), h, &o.holdOptions); err != nil {
 			return err
 		}
 	}
-	if err := t.requireAllGroups(ctx, s.target.Cluster); err != nil { // One may have failed during the question.
+	if err := t.requireAllGroups(ctx, s.target.Cluster); err != nil { // One may have failed during the survey.
 		return err
 	}
 	if _, _, err := t.runner().PlanHold(ctx, h.Command, h.Topics, o.Options); err != nil {
@@ -216,6 +217,15 @@ func (t *tool) readPromises(ctx context.Context, masters []adminclient.Broker) (
 		}
 	}
 	return promises, nil
+}
+
+// terms has the changes that printAddPlan shows.
+func (p *addPlan) terms() (terms change.Terms) {
+	terms.State(p.overwritten, p.settings.Changed, p.staticLines(), p.impossible)
+	for _, kind := range adminclient.Kinds {
+		terms.Count(int64(len(p.keys(kind))))
+	}
+	return terms
 }
 
 func (t *tool) printAddPlan(p *addPlan) {

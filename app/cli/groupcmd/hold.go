@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/admin/planner"
 	"github.com/castor-mq/castor/app/cli"
@@ -42,19 +43,24 @@ func (t *tool) printOrdered(ordered map[string]planner.Order) {
 }
 
 // agree fails unless the operator agrees to a command. It also offers the hold of h.Topics.
-func (t *tool) agree(question string, h handover.Hold, o *holdOptions) error {
+func (t *tool) agree(question string, terms change.Terms, h handover.Hold, o *holdOptions) error {
 	if o.Yes {
 		return nil
 	}
-	agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
-	if agreed && len(h.Topics) > 0 && !o.NoHold {
-		var hold bool
-		hold, err = cli.Ask(t.ctx, t.stdin, t.stdout, fmt.Sprintf(
-			"Hold the sends of the ordered topics for %v and until their consumers have caught up?", o.RouteWait))
-		o.NoHold = !hold
-	}
-	if err != nil || !agreed {
-		return errors.Join(cli.ErrDeclined, err)
-	}
-	return nil
+	terms.State(h.Topics)
+	err := t.dialog.Confirm(question, terms, func(question string) error {
+		agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
+		if agreed && len(h.Topics) > 0 && !o.NoHold {
+			var hold bool
+			hold, err = cli.Ask(t.ctx, t.stdin, t.stdout, fmt.Sprintf(
+				"Hold the sends of the ordered topics for %v and until their consumers have caught up?", o.RouteWait))
+			t.refusesHold = !hold
+		}
+		if err != nil || !agreed {
+			return errors.Join(cli.ErrDeclined, err)
+		}
+		return nil
+	})
+	o.NoHold = o.NoHold || t.refusesHold
+	return err
 }

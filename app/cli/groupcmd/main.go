@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/base/printable"
@@ -42,6 +43,9 @@ type tool struct {
 	profile  string // The path of the tools' profile, or empty.
 
 	ctx context.Context // It ends the wait for an answer.
+	// dialog is set within converse. refusesHold is the last answer to the offer of a hold.
+	dialog      *change.Dialog
+	refusesHold bool
 }
 
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
@@ -75,6 +79,16 @@ func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Co
 		})
 	}
 	return c
+}
+
+// converse runs a command that calls agree, by the rule of change.Dialog.
+func (t *tool) converse(command func() error) error {
+	stdout := t.stdout
+	return change.Converse(func(dialog *change.Dialog) error {
+		t.dialog = dialog
+		t.stdout = dialog.Output(stdout)
+		return command()
+	})
 }
 
 func (t *tool) printf(format string, args ...any) {

@@ -40,7 +40,10 @@ func defineRetire(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if o.release {
 			return t.runner().ReleaseHolds(ctx, r.command(), o.dryRun)
 		}
-		return r.run(ctx)
+		return t.converse(func() error {
+			r.retireOptions = o
+			return r.run(ctx)
+		})
 	}
 }
 
@@ -73,7 +76,7 @@ func (r *retirement) run(ctx context.Context) error {
 	}
 	h := handover.NewHold(r.command(), r.plan.ordered)
 	if !r.dryRun {
-		if err := r.agree(question, h, &r.holdOptions); err != nil {
+		if err := r.agree(question, r.plan.terms(), h, &r.holdOptions); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/admin/planner"
 	"github.com/castor-mq/castor/app/admin/static"
@@ -342,6 +343,23 @@ func listedAs(sub adminclient.Subscription) adminext.Debt {
 		sub.Group = rocketmq.LMQPrefix
 	}
 	return adminext.Debt{Group: sub.Group, Topic: cmp.Or(parent, rocketmq.LMQPrefix)}
+}
+
+// terms has the changes and the losses that printPlan shows. What is handed over or waited for may
+// grow.
+func (p *retirePlan) terms() (terms change.Terms) {
+	terms.State(p.stage, p.want.Heirs)
+	for _, m := range p.remaps {
+		terms.State(m.topic, m.groups)
+	}
+	var lost int64
+	for _, d := range p.debts {
+		if p.want.Excuses(d) {
+			lost += d.Count
+		}
+	}
+	terms.Count(lost, int64(len(p.left)))
+	return terms
 }
 
 func (r *retirement) printPlan() {

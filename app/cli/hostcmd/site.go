@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/app/cli"
 )
@@ -113,7 +114,14 @@ func (t *tool) switchSite(ctx context.Context, operands []string) error {
 
 // revive gives the site a quorum if it has none, and then lets its replicas acknowledge sends by themselves.
 func (t *tool) revive(ctx context.Context, operands []string) error {
-	name := strings.ToLower(operands[0])
+	return t.Converse(func(env cli.Env, dialog *change.Dialog) error {
+		run := *t
+		run.Env = env
+		return run.reviveOnce(ctx, dialog, strings.ToLower(operands[0]))
+	})
+}
+
+func (t *tool) reviveOnce(ctx context.Context, dialog *change.Dialog, name string) error {
 	v, err := t.lookAtSite(ctx, name)
 	if err != nil {
 		return err
@@ -129,7 +137,7 @@ func (t *tool) revive(ctx context.Context, operands []string) error {
 	t.watcher.Cluster = t.client.Cluster
 	t.watcher.Timeout = time.Second // Each further look would wait for the lost servers again.
 	if !slices.ContainsFunc(v.Quorums, func(q status.QuorumStatus) bool { return q.Error == "" }) {
-		if err := t.reviveQuorum(ctx, v, name); err != nil {
+		if err := t.reviveQuorum(ctx, dialog, v, name); err != nil {
 			return err
 		}
 	}
@@ -189,7 +197,7 @@ func (v view) checkAlone(name string) error {
 }
 
 // reviveQuorum says what may be missing, and makes a controller of the site a quorum of one.
-func (t *tool) reviveQuorum(ctx context.Context, v view, name string) error {
+func (t *tool) reviveQuorum(ctx context.Context, dialog *change.Dialog, v view, name string) error {
 	survivor := v.survivingController(name)
 	if survivor == "" {
 		return errors.New("nothing was changed, because no controller with a log answers; see castor status")
@@ -206,9 +214,12 @@ func (t *tool) reviveQuorum(ctx context.Context, v view, name string) error {
 		revival.AcceptLoss = revival.AcceptLoss || !isComplete
 		t.printf("%s", line)
 	}
-	question := func() string { return "This fences the other site, whose hosts must then copy the whole log anew." }
+	question := func(terms *change.Terms) string {
+		terms.State(revival.AcceptLoss)
+		return "This fences the other site, whose hosts must then copy the whole log anew."
+	}
 	if !t.yes {
-		if err := t.Confirm(ctx, question); err != nil {
+		if err := t.Agree(ctx, dialog, question); err != nil {
 			return err
 		}
 	}

@@ -40,6 +40,7 @@ func (t *tool) storedMessages(topic string) string {
 	if err != nil && adminclient.Code(err) != code.TopicNotExist {
 		return "an unknown number of"
 	}
+	t.terms.Count(adminclient.CountMessages(spans))
 	return fmt.Sprint(adminclient.CountMessages(spans))
 }
 
@@ -68,6 +69,7 @@ func updateTopicLoss(t *tool) string {
 		}
 		return nil
 	})
+	t.terms.State(lines)
 	return strings.Join(lines, "\n")
 }
 
@@ -99,6 +101,7 @@ func resetLoss(t *tool) string {
 	}
 	brokers, err := t.topicBrokers()
 	reset.Force = true
+	reset.Within = t.terms.Bounds
 	if err == nil && t.opts.has("s") {
 		reset.Force = t.opts.bool("f", true)
 		reset.Timestamp, err = t.timeOption("s")
@@ -106,14 +109,15 @@ func resetLoss(t *tool) string {
 	if err == nil && adminext.SkipsRetries(reset.Timestamp, t.client.Clock.NowMs()) {
 		text += ", and any waiting retries of POP or gRPC consumers"
 	}
-	var plan *adminclient.ResetPlan
+	t.agreedReset = nil
 	if err == nil {
-		plan, err = t.client.PreviewReset(t.ctx, brokers, reset)
+		t.agreedReset, err = t.client.PreviewReset(t.ctx, brokers, reset)
 	}
 	if err != nil {
 		return fmt.Sprintf("%s. The effect is unknown: %v.", text, err)
 	}
-	skipped, replayed := adminclient.SumMoves(plan.Moves)
+	t.terms.StateReset(t.agreedReset)
+	skipped, replayed := adminclient.SumMoves(t.agreedReset.Moves)
 	return fmt.Sprintf("%s. It skips %d messages and receives %d again.", text, skipped, replayed)
 }
 

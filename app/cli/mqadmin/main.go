@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
@@ -48,6 +49,10 @@ type tool struct {
 	zoneErr error // Why zone is UTC instead of the configured zone.
 
 	findings []string // Those of the planner that have been printed.
+
+	// The loss of a command sets these. agreedReset is the plan that a person has confirmed.
+	terms       change.Terms
+	agreedReset *adminclient.ResetPlan
 }
 
 // Main runs mqadmin with the arguments after the program name and returns the exit code. After a
@@ -148,13 +153,30 @@ func (t *tool) start(args []string) error {
 	return nil
 }
 
-// askFirst lets the user of a terminal stop a command that destroys something.
+// askFirst lets the user of a terminal stop a command that destroys something. After a yes it reads
+// the loss anew, and asks again unless the terms of the question cover it.
 func (t *tool) askFirst(c *command) error {
 	if c.loss == nil || t.opts.has(yesOption.key()) {
 		return nil
 	}
 	defer clear(t.opts.read) // Only the command itself gives an option an effect.
-	return t.ask(t.ctx, func() string { return c.loss(t) })
+	for shown := (*change.Terms)(nil); ; shown = new(t.terms) {
+		verdict := change.Agreed // It stays so if no person is there.
+		err := t.ask(t.ctx, func() string {
+			t.terms = change.Terms{Bounds: shown.Within()}
+			text := c.loss(t)
+			if text != "" {
+				verdict = t.terms.Review(shown)
+			}
+			if verdict == change.Agreed {
+				return ""
+			}
+			return strings.TrimSpace(verdict.Remark() + "\n" + text)
+		})
+		if err != nil || verdict == change.Agreed {
+			return err
+		}
+	}
 }
 
 // configure sets the client and the time zone from the options and the environment.

@@ -68,6 +68,7 @@ func dismissMissedLoss(t *tool) string {
 	whose := t.opts.text("g")
 	if list, err := t.askMisses(t.client.Missed); err == nil {
 		count = fmt.Sprint(adminclient.CountMissed(list))
+		t.terms.Count(adminclient.CountMissed(list))
 	}
 	if t.opts.has("all") {
 		whose = "all consumer groups"

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 func offsetCommands() []command {
@@ -81,8 +82,24 @@ func skipAccumulatedMessage(t *tool) error {
 	})
 }
 
+// moveOffsets sends the requests of Apache's tool, unless a person has confirmed how much a reset
+// skips.
+func (t *tool) moveOffsets(brokers []adminclient.Broker, reset adminclient.Reset) (map[body.MessageQueue]int64, error) {
+	if t.agreedReset == nil || !reset.Force {
+		return t.client.ResetOffsets(t.ctx, brokers, reset)
+	}
+	if err := t.client.ApplyReset(t.ctx, t.agreedReset); err != nil {
+		return nil, err
+	}
+	offsets := map[body.MessageQueue]int64{}
+	for _, m := range t.agreedReset.Moves {
+		offsets[m.Queue.MessageQueue] = m.To
+	}
+	return offsets, nil
+}
+
 func (t *tool) resetTopic(brokers []adminclient.Broker, reset adminclient.Reset) error {
-	offsets, err := t.client.ResetOffsets(t.ctx, brokers, reset)
+	offsets, err := t.moveOffsets(brokers, reset)
 	tb := t.table("%-40v  %-40v  %-40v",
 		"#brokerName", "#queueId", "#offset")
 	for _, q := range adminclient.SortedQueues(offsets) {

@@ -56,6 +56,15 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 	if text, leavesOut := r.Ext(adminext.LeaveOutField); leavesOut {
 		return x.leaveOut(r, req, text)
 	}
+	if _, namesTargets := r.Ext(adminext.TargetsField); namesTargets {
+		if !x.takesTargets(h.Topic) || req.QueueID >= 0 {
+			return code.New(code.InvalidParameter,
+				"a reset with its offsets needs useServerSideResetOffset, no queue id, and a topic that is not static")
+		}
+		if err := decodeBody(r, &req.Targets); err != nil || req.Targets == nil {
+			return code.New(code.InvalidParameter, "the body of the reset does not have its offsets")
+		}
+	}
 	if !x.Config().UseServerSideResetOffset && lite == "" {
 		return x.resetByClients(r, h, req)
 	}
@@ -72,6 +81,11 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 		}
 	}
 	return replyJSON(r, x.Sessions.ResetBody(h.Topic, targets))
+}
+
+// takesTargets reports whether the offsets that a tool sees in a topic are this broker's to set.
+func (x *ResetHandlers) takesTargets(topic string) bool {
+	return x.Config().UseServerSideResetOffset && !x.Static.Translates(topic, header.Opt[bool]{})
 }
 
 // leaveOut serves a reset with adminext.LeaveOutField, whose value is text.

@@ -8,6 +8,7 @@ import (
 // Last serves GET_LAST_RESET.
 func (x *ResetHandlers) Last(r *remoting.Request, u *adminext.Undo) error {
 	last, err := x.Offsets.LastReset(u.Group, u.Topic)
+	last.TakesTargets = x.takesTargets(u.Topic)
 	return replyJSONUnless(r, &last, err)
 }
 

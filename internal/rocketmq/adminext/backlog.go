@@ -127,6 +127,8 @@ type QueueBacklog struct {
 	InFlight int64  `json:"inFlight"`
 	AgeMs    int64  `json:"ageMs"`
 	StillMs  int64  `json:"stillMs"` // For how long there has been lag at this Offset.
+	// MaxOffset is that of the queue's next message. Earlier releases leave it out.
+	MaxOffset int64 `json:"maxOffset,omitempty"`
 	// AwaitsReset is set while no consumer has followed a reset to Offset.
 	AwaitsReset bool `json:"awaitsReset,omitempty"`
 	// IgnoresReset is set if the consumer has lately gone on at offsets of its own, which has ended a reset.

@@ -10,6 +10,15 @@ const DeadLetteredField = "castorDeadLettered"
 // queue into one to the group's present offset, after which the group does not get that message.
 const LeaveOutField = "castorLeaveOut"
 
+// TargetsField marks a reset of all queues whose body is a ResetTargets. The time then only names
+// the reset.
+const TargetsField = "castorTargets"
+
+// ResetTargets has the new offsets that a tool has shown, by topic and queue id. Beside the topic
+// of the reset, it may have those with the retries of its popped messages. Any other queue stays as
+// it is.
+type ResetTargets map[string]map[int32]int64
+
 // MaxLeftOut bounds the messages of a topic that a broker leaves out ahead of a group's offsets.
 const MaxLeftOut = 64
 
@@ -41,6 +50,8 @@ type LastReset struct {
 	// named, and that the group has yet to pass.
 	CanLeaveOut bool              `json:"canLeaveOut,omitempty"`
 	LeftOut     map[int32][]int64 `json:"leftOut,omitempty"`
+	// TakesTargets is set if the broker would follow TargetsField in this topic.
+	TakesTargets bool `json:"takesTargets,omitempty"`
 }
 
 // QueueReset is the part of a reset in one queue.

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/removal"
@@ -32,6 +33,8 @@ type ResetRequest struct {
 	Offset int64
 	// TimestampMs selects the first message stored at or after it, or the queue's end if negative.
 	TimestampMs int64
+	// Targets, unless it is nil, replaces QueueID, Offset and TimestampMs.
+	Targets adminext.ResetTargets
 	// ID, unless it is empty, is shared by the requests that make up one reset.
 	ID string
 	// DeadLettered means that the group must be at the message before Offset, which has become a dead letter.
@@ -112,7 +115,8 @@ func (s *Service) PopRetryTopics(group, topic string) []string {
 func (s *Service) retryTargets(req ResetRequest) (map[string]map[int32]int64, error) {
 	all := map[string]map[int32]int64{}
 	// The retries of all queues lie together.
-	if req.QueueID >= 0 || !adminext.SkipsRetries(req.TimestampMs, s.Clock.NowMs()) {
+	skipsAll := req.QueueID < 0 && adminext.SkipsRetries(req.TimestampMs, s.Clock.NowMs())
+	if !skipsAll && req.Targets == nil {
 		return all, nil
 	}
 	for _, topic := range s.PopRetryTopics(req.Group, req.Topic) {
@@ -200,6 +204,8 @@ func (s *Service) resetTargets(req ResetRequest) (map[int32]int64, error) {
 	switch {
 	case topic == nil:
 		return nil, code.New(code.TopicNotExist, "Topic %.255s does not exist", req.Topic)
+	case req.Targets != nil:
+		return s.checkTargets(topic, req.Targets[req.Topic])
 	case req.QueueID >= max(topic.ReadQueueNums, topic.WriteQueueNums):
 		return nil, errIllegalQueue(topic, req.QueueID)
 	case req.QueueID >= 0 && req.Offset != -1:
@@ -227,6 +233,28 @@ func (s *Service) resetTargets(req ResetRequest) (map[int32]int64, error) {
 			return nil, err
 		}
 		targets[id] = offset
+	}
+	return targets, nil
+}
+
+// checkTargets returns the offsets that a tool has named. One that has expired since gives way to
+// the oldest. One beyond the end is refused, because the queue is no longer the one that the tool
+// has shown.
+func (s *Service) checkTargets(topic *body.TopicConfig, named map[int32]int64) (map[int32]int64, error) {
+	targets := map[int32]int64{}
+	for id, offset := range named {
+		if id < 0 || id >= max(topic.ReadQueueNums, topic.WriteQueueNums) {
+			return nil, errIllegalQueue(topic, id)
+		}
+		if low, err := s.MinOffset(topic.TopicName, id); err != nil && offset < low {
+			return nil, err
+		}
+		low, high := s.Bounds(topic.TopicName, id)
+		if offset < 0 || offset > high {
+			return nil, code.New(code.InvalidParameter, "queue %d of %s ends at %d, and has no offset %d",
+				id, topic.TopicName, high, offset)
+		}
+		targets[id] = max(offset, low)
 	}
 	return targets, nil
 }

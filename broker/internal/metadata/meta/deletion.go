@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -257,6 +258,7 @@ func (c *Catalog) commitDeletions(
 	for _, d := range list {
 		if d.IsGroup {
 			b.Put(nil, state.GroupDelete(d.Name, d.WithOffsets))
+			b.Put(nil, c.lastingMarks(d, names)...)
 		}
 	}
 	if further != nil {
@@ -280,6 +282,17 @@ func (c *Catalog) commitDeletions(
 	// Only these boundaries cover the messages that were in flight. If they fail, the first ones stay.
 	_ = term.CommitAll(slices.Concat(c.boundaries(configured), after))
 	return configured, nil
+}
+
+// lastingMarks puts back the marks of the dead letters that outlast their consumer group. They go
+// with its offsets, and the group would get the resent and dismissed letters again once it is
+// restored or created anew.
+func (c *Catalog) lastingMarks(d Deletion, deletedTopics []string) []state.Change {
+	k := note.Key{Group: d.Name, Topic: message.DLQPrefix + d.Name}
+	if !d.WithOffsets || slices.Contains(deletedTopics, k.Topic) || !note.DeadLetters.Has(c.deps.Tables, k) {
+		return nil
+	}
+	return []state.Change{note.DeadLetters.Repeat(c.deps.Tables, k)}
 }
 
 // isGone reports whether a deletion has removed all of a topic already. Another one would remove the notes

@@ -74,6 +74,9 @@ func (s Subject) Has(t *state.Tables, k Key) bool { return s.Text(t, k) != "" }
 // Clear returns the change that ends a note. Its row stays, empty, for its lifetime.
 func (s Subject) Clear(k Key) state.Change { return s.put(k, "") }
 
+// Repeat returns the change that puts a note as it is now.
+func (s Subject) Repeat(t *state.Tables, k Key) state.Change { return s.put(k, s.Text(t, k)) }
+
 func (s Subject) put(k Key, text string) state.Change {
 	topic, group := s.owners(k)
 	name := subjects[s].name

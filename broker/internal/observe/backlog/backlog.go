@@ -284,7 +284,7 @@ func appendPositions(list []position, group string, consumed inspect.Consumed) [
 		if !p.Unlisted {
 			oldest, next, inFlight := p.Unconsumed()
 			list = append(list, position{Position: p, QueueBacklog: adminext.QueueBacklog{
-				Topic: topic, ID: p.QueueID, Retry: retry,
+				Topic: topic, ID: p.QueueID, Retry: retry, MaxOffset: p.End,
 				Offset: oldest, InFlight: inFlight, Lag: inFlight + p.End - next,
 			}})
 		}
