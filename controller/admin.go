@@ -26,6 +26,11 @@ func (s *Server) cleanBrokerData(r *remoting.Request, h *header.CleanControllerB
 	if s.shouldForward(r) {
 		return s.forward(r)
 	}
+	if hasUncheckedName(r) && !r.OnLane() {
+		return s.admin.Redo()
+	}
+	decision := s.decisionOf(r)
+	before := s.groupOf(h.BrokerName)
 	c := &Clean{Cluster: h.ClusterName, Name: h.BrokerName, Living: h.IsCleanLivingBroker, Alive: s.living(h.BrokerName)}
 	if text := strings.TrimSpace(h.BrokerControllerIdsToClean); text != "" {
 		for _, word := range strings.SplitN(text, ";", maxReplicas+1) {
@@ -37,7 +42,8 @@ func (s *Server) cleanBrokerData(r *remoting.Request, h *header.CleanControllerB
 		}
 	}
 	peer := r.Conn.RemoteAddr()
-	return s.change(r, c, nil, func(w call, _ Result) {
+	return s.change(r, c, nil, func(w call, res Result) {
+		s.recordChange(decision, before, res.Group)
 		s.log.Warn("broker metadata removed on an operator's request", zap.String("broker", c.Name),
 			zap.Int64s("ids", c.IDs), zap.Bool("living", c.Living), zap.String("peer", peer))
 		w.ok(nil, nil)

@@ -254,6 +254,15 @@ func (s *Server) electMaster(r *remoting.Request, h *header.ElectMasterRequest) 
 	if (h.DesignateElect || h.BrokerID <= noMaster) && s.shouldForward(r) {
 		return s.forward(r)
 	}
+	_, byReplica := r.Ext(adminext.ByReplicaField)
+	isOperators := h.DesignateElect && !byReplica
+	var decision adminext.Decision
+	if isOperators {
+		if hasUncheckedName(r) && !r.OnLane() {
+			return s.admin.Redo()
+		}
+		decision = s.decisionOf(r)
+	}
 	b := Broker{h.BrokerName, h.BrokerID}
 	g := s.groupOf(h.BrokerName)
 	if g != nil && g.awaitsUpgrade() != "" {
@@ -303,16 +312,19 @@ func (s *Server) electMaster(r *remoting.Request, h *header.ElectMasterRequest) 
 	if err := s.checkCandidates(g, e); err != nil {
 		return err
 	}
-	_, byReplica := r.Ext(adminext.ByReplicaField)
-	isOperators := h.DesignateElect && !byReplica
 	return s.change(r, e, &header.ElectMasterResponse{}, func(w call, res Result) {
+		answer := w.elected
 		if isOperators {
 			s.keepChosenMaster(res.Group)
+			answer = func(res Result) {
+				s.recordChange(decision, g, res.Group)
+				w.elected(res)
+			}
 		}
 		if res.Sealed {
-			s.awaitPromotion(res.Group, e.Broker, w.elected)
+			s.awaitPromotion(res.Group, e.Broker, answer)
 		} else {
-			w.elected(res)
+			answer(res)
 		}
 	})
 }

@@ -85,14 +85,19 @@ func (n *notifier) work(ctx context.Context) error {
 }
 
 func (n *notifier) send(ctx context.Context, addr string, g *Group) {
-	h := &header.NotifyBrokerRoleChangedRequest{
-		MasterAddress: g.MasterAddr(), MasterEpoch: header.Some(g.MasterEpoch), SyncStateSetEpoch: header.Some(g.SyncStateSetEpoch),
-		MasterBrokerID: header.Some(g.Master),
-	}
+	h := roleChange(g)
 	limited, cancel := context.WithTimeout(ctx, notifyTimeout)
 	defer cancel()
 	if err := n.client.Oneway(limited, addr, code.NotifyBrokerRoleChanged, h, syncStateSet(g)); err != nil {
 		n.log.Info("broker not told of the new master; it will ask", zap.String("broker", g.Name), zap.String("address", addr), zap.Error(err))
+	}
+}
+
+// roleChange is the header that names a group's master.
+func roleChange(g *Group) *header.NotifyBrokerRoleChangedRequest {
+	return &header.NotifyBrokerRoleChangedRequest{
+		MasterAddress: g.MasterAddr(), MasterEpoch: header.Some(g.MasterEpoch),
+		SyncStateSetEpoch: header.Some(g.SyncStateSetEpoch), MasterBrokerID: header.Some(g.Master),
 	}
 }
 

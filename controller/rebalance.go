@@ -120,9 +120,13 @@ func (s *Server) rebalanceMasters(r *remoting.Request) error {
 	}
 	plan := s.planSwitches(maxPlanned)
 	if text, _ := r.Ext(adminext.FieldSwitch); text == "true" && len(plan.Switches) > 0 {
-		if err := s.spreadMaster(s.work.Context(), plan.Switches[0]); err != nil {
-			return code.New(code.ControllerElectMasterFailed, "%s: %v", plan.Switches[0].Group, err)
+		first := plan.Switches[0]
+		decision := s.decisionOf(r)
+		before := s.groupOf(first.Group)
+		if err := s.spreadMaster(s.work.Context(), first); err != nil {
+			return code.New(code.ControllerElectMasterFailed, "%s: %v", first.Group, err)
 		}
+		s.recordChange(decision, before, s.groupOf(first.Group))
 	}
 	return r.OK(nil, fastjson.Marshal(&plan))
 }

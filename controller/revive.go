@@ -1,10 +1,13 @@
 package controller
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"go.etcd.io/raft/v3"
@@ -48,6 +51,7 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	if err := s.checkQuorumLost(); err != nil {
 		return code.New(code.ControllerInvalidRequest, "%v", err)
 	}
+	decision := s.decisionOf(r)
 	var plan *revival
 	var err error
 	done := make(chan struct{})
@@ -71,6 +75,12 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	s.log.Warn("the lost quorum was revived: this controller is now a quorum of one; add other controllers to it",
 		zap.String("zone", plan.zone),
 		zap.Strings("groups", plan.report), zap.Strings("risks", plan.risks), zap.String("peer", r.Conn.RemoteAddr()))
+	decision.After = map[string]string{"revived in the zone": cmp.Or(plan.zone, "any")}
+	var groups []string
+	s.node.view(func(st *State) { groups = slices.Collect(maps.Keys(st.groups)) })
+	for _, name := range groups {
+		s.recordDecision(decision, name)
+	}
 	return r.OK(nil, []byte(strings.Join(plan.report, "\n")))
 }
 

@@ -19,8 +19,11 @@ var actionLabels = map[adminext.Action]label{
 // showChanges is the page of the history of administrative changes.
 func showChanges(r *request) error {
 	r.Title = r.T("History")
-	r.add(block{Form: getForm("Filter", r.textField("Subject", "subject"), r.textField("User", "user"),
-		r.timeField("Since", "since"), r.timeField("Before", "before"))})
+	r.add(block{
+		Note: "Give a subject's exact name, such as orders or Topic:orders. A final * stands for any text.",
+		Form: getForm("Filter", r.textField("Subject", "subject"), r.textField("User", "user"),
+			r.timeField("Since", "since"), r.timeField("Before", "before")),
+	})
 	q := adminext.HistoryQuery{
 		Subject: r.text("subject"), User: r.text("user"), SinceMs: r.timeMs("since", 0), UntilMs: r.timeMs("before", 0),
 		Limit: maxShownChanges,
@@ -33,7 +36,7 @@ func showChanges(r *request) error {
 		return err
 	}
 	for _, g := range h.Gaps {
-		r.notify(caution, "The changes of a broker group may be missing.", g.Broker+": "+g.Reason)
+		r.notify(caution, "The changes of a broker group may be missing.", g.Broker+": "+r.sentence(g.Reason))
 	}
 	if h.More {
 		r.notify(neutral, "Older changes are left out. Narrow the filter to see them.", "")
@@ -50,13 +53,17 @@ func showChanges(r *request) error {
 			values = append(values, r.T("Further values were not kept: %d", e.Omitted))
 		}
 		if e.Error != "" {
-			values = append(values, r.T("The request has failed: %s", e.Error))
+			values = append(values, r.T("The request has failed: %s", r.sentence(e.Error)))
 		}
 		if len(values) == 0 {
 			values = []string{e.Request}
 		}
+		where := e.Broker
+		if replica := adminclient.ChangedReplica(&e.Event); replica != "" {
+			where += " · " + replica
+		}
 		t.add(timeCell(e.TimeMs), link(e.Subject, href("/history", "subject", e.Subject)), e.Topic, what,
-			cell{Text: strings.Join(values, "; "), Style: "prose wide"}, e.User, e.Address, e.Broker,
+			cell{Text: strings.Join(values, "; "), Style: "prose wide"}, e.User, e.Address, where,
 			restoreLink(&e.Event))
 	}
 	r.add(block{Table: t})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -128,6 +129,9 @@ func (h *History) Text(zone *time.Location) string {
 		if e.Topic != "" {
 			subject += " in " + word(e.Topic)
 		}
+		if replica := ChangedReplica(&e.Event); replica != "" {
+			subject += " on " + word(replica)
+		}
 		if e.User != "" {
 			caller = "by " + word(e.User) + " " + caller
 		}
@@ -144,6 +148,28 @@ func (h *History) Text(zone *time.Location) string {
 		}
 	}
 	return b.String()
+}
+
+// ChangedReplica returns the address of the replica that an event has changed, or "" if it has
+// changed the whole broker group.
+func ChangedReplica(e *adminext.Event) string {
+	switch e.Request {
+	case code.UpdateBrokerConfig.String():
+		if len(e.Changes) > 0 && !slices.ContainsFunc(e.Changes, isOfOneReplica) {
+			return ""
+		}
+	case code.SetCommitLogReadMode.String(), code.DeleteExpiredCommitLog.String(), code.SettleSavedFiles.String(),
+		code.DismissConflicts.String():
+	default:
+		return ""
+	}
+	return e.Replica
+}
+
+func isOfOneReplica(c adminext.ValueChange) bool {
+	return !slices.ContainsFunc(conf.Keys(&conf.Broker{}), func(k conf.Key) bool {
+		return k.Name == c.Key && k.Scope == conf.GroupScope
+	})
 }
 
 // ChangeLines returns a line for each value of an event. A dash stands for no value.

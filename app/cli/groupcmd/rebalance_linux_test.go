@@ -14,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -116,6 +117,11 @@ func TestRebalanceSpreadsMastersAndHeedsAPriority(t *testing.T) {
 		check.Equal(t, "output", c.rebalance("-pause", "0"), strings.ReplaceAll(moves, "$", "moved")+even)
 		check.Equal(t, "a second run", c.rebalance(), even)
 		finish()
+		client := adminclient.New(adminclient.Config{NameServers: []string{c.Names}, Transport: c.Transport})
+		check.Until(t, "the history has both switches", func() (any, bool) {
+			text := check.Must(client.History(t.Context(), adminext.HistoryQuery{Limit: 100})).Text(time.UTC)
+			return text, strings.Count(text, "(REBALANCE_MASTERS)\n    master: replica") == 2
+		})
 
 		// The second host loses its master, and so gets the one that stops next.
 		c.Shutdown(c.Brokers[4])

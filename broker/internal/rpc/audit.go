@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"errors"
+	"maps"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
@@ -73,6 +75,33 @@ func (g *Guard) intend(row *route, owner string, base adminext.Event, subjects [
 		return g.History.IntendHere(owner, entries)
 	}
 	return g.History.IntendInLog(owner, entries)
+}
+
+// decisionCaller has the share of the history in which the controllers' decisions are stored.
+const decisionCaller = "CONTROLLER"
+
+// recordDecision serves a notice with adminext.DecisionField, whose value is text.
+func (g *Guard) recordDecision(r *remoting.Request, text string) error {
+	if !r.In(g.Lanes.Control) {
+		return g.Lanes.Control.Redo()
+	}
+	var d adminext.Decision
+	if err := fastjson.Unmarshal([]byte(text), &d); err != nil {
+		return code.New(code.InvalidParameter, "malformed %s: %v", adminext.DecisionField, err)
+	}
+	base := adminext.Event{
+		User: meta.Clip(d.User), Address: meta.Clip(d.Address), Replica: g.Addr(), Request: meta.Clip(d.Request),
+	}
+	subjects := g.Subjects.ofBrokerGroup(func() history.Outcome {
+		return func(bool) (before, after history.Values) {
+			before = history.Values{} // Nil would mean that the broker group is new.
+			maps.Copy(before, d.Before)
+			return before, d.After
+		}
+	})
+	entries, _ := g.History.Observe(base, subjects, func() error { return nil })
+	g.History.Write(decisionCaller, entries, 0)
+	return r.OK(nil, nil)
 }
 
 // auditUnguarded returns the handler of an administrative request while access control is off.

@@ -92,6 +92,9 @@ func (x *ReplicationHandlers) compareOrigin(r *remoting.Request) error {
 // RoleChanged serves NOTIFY_BROKER_ROLE_CHANGED. The role in the notice is ignored, because
 // membership does not prove that the sender is a controller.
 func (x *ReplicationHandlers) RoleChanged(r *remoting.Request, _ *header.NotifyBrokerRoleChangedRequest) error {
+	if text, hasDecision := r.Ext(adminext.DecisionField); hasDecision {
+		return x.Guard.recordDecision(r, text)
+	}
 	return replyEmpty(r, x.HA.RefreshRole())
 }
 

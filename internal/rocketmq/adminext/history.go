@@ -93,3 +93,18 @@ type History struct {
 	// More is set if the query selects older events too.
 	More bool `json:"more"`
 }
+
+// DecisionField marks a NOTIFY_BROKER_ROLE_CHANGED that also has a Decision for the history, as
+// JSON.
+const DecisionField = "castorDecision"
+
+// Decision is a change of a broker group that a person has asked the controllers for.
+type Decision struct {
+	// User, Address and Request are those of Event.
+	User    string `json:"user"`
+	Address string `json:"address"`
+	Request string `json:"request"`
+	// Before and After have the values that it concerns.
+	Before map[string]string `json:"before"`
+	After  map[string]string `json:"after"`
+}

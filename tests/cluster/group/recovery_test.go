@@ -111,6 +111,7 @@ func TestRevivingTheQuorum(t *testing.T) {
 			return ok
 		})
 		f.healthy(3)
+		f.awaitOutput("history", "revived in the zone: - -> any")
 
 		setPeers := func(peers []string, last string) {
 			list := strings.Join(peers, ";")
