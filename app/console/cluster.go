@@ -70,7 +70,7 @@ func (p *page) noteRefusal(report *status.Status) bool {
 	}
 	if refusal != "" {
 		p.RefreshSeconds = 0
-		p.notify(caution, "Log in as a user who may read the state of the cluster.", p.sentence(refusal))
+		p.noteDenial(refusal)
 	}
 	return refusal != ""
 }

@@ -156,6 +156,19 @@ func (r *request) demandLogin() {
 	http.Redirect(r.w, r.http, href("/login", "next", r.http.URL.RequestURI()), http.StatusSeeOther)
 }
 
+// noteDenial stands in place of the state of the cluster, for a viewer whom the brokers refuse it.
+func (p *page) noteDenial(refusal string) {
+	if p.User == "" {
+		p.notify(caution, "Log in as a user who may read the state of the cluster.", p.sentence(refusal))
+		return
+	}
+	p.add(block{
+		Heading: p.T("You are logged in as %s", p.User),
+		Note:    "The state of the cluster needs the right Get on it. The other pages show what your rights allow.",
+		Actions: []cell{action("Topics", "/topics"), action("Messages", "/messages"), action("Consumers", "/groups")},
+	})
+}
+
 func showLogin(r *request) error {
 	r.Title = r.T("Log in")
 	r.add(block{Note: "Use an account of the brokers. The console acts with its rights.", Form: postForm(

@@ -1,9 +1,11 @@
 package auth
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -23,6 +25,9 @@ type Needs struct {
 	Receipt bool
 	// Groups lists the ext fields that name a consumer group each.
 	Groups []string
+	// Browsing is set if a pull that only looks at a topic needs no right on its group. See
+	// isBrowsing.
+	Browsing bool
 	// More finds the resources that the fields above cannot describe.
 	More finder
 	// Session is set if the request registers the caller, who is then reported without actions.
@@ -95,7 +100,9 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 		need(Topic(topic), n.Actions)
 	}
 	for _, key := range n.Groups {
-		need(Group(Field(c, key)), n.Actions)
+		if group := Field(c, key); !n.Browsing || !isBrowsing(c, group) {
+			need(Group(group), n.Actions)
+		}
 	}
 	if n.More != nil && err == nil {
 		var resources []Resource
@@ -108,6 +115,12 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 		need(Resource{}, 0)
 	}
 	return err
+}
+
+// isBrowsing reports whether a pull is the tools' look at a topic, which changes nothing of their
+// group. Its only flag is rocketmq.PullSubscription, so it neither commits nor waits.
+func isBrowsing(c *remoting.Command, group string) bool {
+	return group == rocketmq.ToolsGroup && Field(c, "sysFlag") == strconv.Itoa(rocketmq.PullSubscription)
 }
 
 // inBody returns a Needs.More for a JSON body. T must be the type that the handler decodes.

@@ -22,6 +22,7 @@ var (
 	reply       = &Needs{Reply: true, LMQs: true}
 	consume     = &Needs{Actions: Sub, Topic: []string{"topic"}, Groups: []string{"consumerGroup"}, Lasting: true}
 	acknowledge = &Needs{Actions: Sub, Topic: []string{"topic"}, Groups: []string{"consumerGroup"}, Receipt: true}
+	pull        = &Needs{Actions: Sub, Topic: consume.Topic, Groups: consume.Groups, Lasting: true, Browsing: true}
 	getStats    = onGroups(Get, "consumerGroup").and(inList("topicList", Topic))
 	// As on Apache RocketMQ, monitors need no rule for these.
 	anyUser = &Needs{AnyUser: true}
@@ -41,7 +42,7 @@ var needsByCode = map[code.Request]*Needs{
 	code.SendMessage:         send,
 	code.SendMessageV2:       send,
 	code.SendBatchMessage:    send,
-	code.PullMessage:         consume,
+	code.PullMessage:         pull,
 	code.LitePullMessage:     consume,
 	code.ConsumerSendMsgBack: sendBack,
 	code.SendReplyMessage:    reply,

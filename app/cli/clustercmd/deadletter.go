@@ -23,7 +23,7 @@ import (
 
 const deadLetterDetails = `A message becomes a dead letter when a consumer group fails on its last attempt.
 It is open until you resend or dismiss it. To read dead letters, a user needs Sub and Get on
-Topic:%DLQ%GROUP, and Sub on Group:TOOLS_CONSUMER.`
+Topic:%DLQ%GROUP.`
 
 func deadLetterCommand(env cli.Env) cli.Command {
 	const brief = "list, show, resend, dismiss and export the messages that have failed for good"

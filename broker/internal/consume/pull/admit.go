@@ -87,7 +87,10 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (read,
 		return read{}, err
 	}
 	c := s.Config()
-	if req.HasExpression || a.sub != session.MatchAll { // Otherwise the client filters by unknown tags.
+	browses := req.Group == rocketmq.ToolsGroup && req.HasExpression && !req.Commit && !req.Hold
+	if browses {
+		a.online = nil
+	} else if req.HasExpression || a.sub != session.MatchAll { // Otherwise the client filters by unknown tags.
 		s.Sessions.NoteFilter(call.Owner(), a.group.GroupName, a.topic.TopicName, a.sub)
 	}
 	filter := a.sub.Filter(a.topic.TopicName, c)
@@ -110,6 +113,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (read,
 		committed = req.CommitOffset
 	}
 	return read{
+		browses:     browses,
 		unfinished:  unfinished,
 		committed:   committed,
 		own:         a.sub,

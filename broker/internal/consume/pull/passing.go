@@ -58,6 +58,9 @@ func (s *Service) divide(r *read, plan *store.Plan) (rivals []int64, _ error) {
 // A consumer may commit its next offset at another master. So the answer waits until the record of a
 // damaged or filtered message is confirmed. The commit itself shows what has expired.
 func (s *Service) accountFor(r *read, plan *store.Plan, mayBlock bool) (err error) {
+	if r.browses {
+		return nil
+	}
 	var rivals []int64
 	if r.share != nil && plan.Status == store.Found {
 		if rivals, err = s.divide(r, plan); err != nil {

@@ -95,8 +95,11 @@ type read struct {
 	topicFlag   int32
 	groupFlag   int32
 	yield       bool // see brokerapi.PullRequest
-	held        bool
-	throttled   bool
+	// browses is set for the tools' look at a topic. That needs no right on their consumer group,
+	// so it must neither follow nor change the group's progress.
+	browses   bool
+	held      bool
+	throttled bool
 }
 
 // scratch is the pooled memory of one read.
@@ -126,7 +129,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	// A follower passes a pull on while a reset is pending, and must not be kept waiting for the answer.
 	mayEndReset := s.Offsets.ResetPending(r.key) && s.Journal.Writable() != nil
 	mayHold := req.Hold && !mayEndReset
-	target, moved, err := s.Offsets.Redirect(r.key, r.consumer, r.offset, r.committed)
+	target, moved, err := s.redirect(&r)
 	passesOn := err != nil && s.HearsMaster()
 	broadcaster := s.broadcaster(call.Session, req)
 	if broadcaster != "" && !moved {
@@ -153,7 +156,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		return nil, brokerapi.ErrCostlyRead
 	} else if s.needsMaster(&r, &buf.plan) {
 		return nil, brokerapi.ErrNotMaster
-	} else if r.queue != nil && !r.throttled && s.precedesEndOfReset(&r, &buf.plan) {
+	} else if r.queue != nil && !r.throttled && !r.browses && s.precedesEndOfReset(&r, &buf.plan) {
 		return s.awaitEndOfReset(call, req, r, done), nil
 	} else if err := s.accountFor(&r, &buf.plan, call.MayBlock); err != nil {
 		return nil, err
@@ -186,6 +189,14 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	}
 	s.complete(&r, buf, done)
 	return nil, nil
+}
+
+// redirect is offset.Service.Redirect, unless the read only browses.
+func (s *Service) redirect(r *read) (target int64, moved bool, _ error) {
+	if r.browses {
+		return 0, false, nil
+	}
+	return s.Offsets.Redirect(r.key, r.consumer, r.offset, r.committed)
 }
 
 // placeBroadcaster returns where a broadcasting consumer must go on, or else notes its offset. A follower does so
@@ -286,6 +297,9 @@ func (s *Service) complete(r *read, buf *scratch, done completion) {
 }
 
 func (s *Service) recordPull(r *read, result *brokerapi.PullResult) {
+	if r.browses {
+		return
+	}
 	if result.NextOffset > result.MaxOffset {
 		return // An offset beyond the queue is only the client's claim. Nothing below it has been served.
 	}

@@ -1,0 +1,61 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+func TestTheRightToReadATopicSufficesToBrowseIt(t *testing.T) {
+	c, a, cfg := twoGroups(t, withUsers)
+	root := logInAs(t, cfg, "root")
+	root.expect("POST /users", "user=reader&password=reader-secret", "Done")
+	root.expect("POST /rule?user=reader", "resource=Topic:orders&actions=Sub,Get&decision=Allow&confirmed=yes", "Done")
+	for i := range 3 {
+		c.OK(a, code.SendMessage, testcluster.Send("orders", 0), fmt.Append(nil, "order-", i))
+	}
+	cfg.Credentials = auth.Credentials{AccessKey: "root", SecretKey: "root-secret"}
+	admin := adminclient.New(cfg)
+	c.OK(a, code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{
+		Group: rocketmq.ToolsGroup, Topic: "orders", QueueID: header.Some[int32](0), Offset: header.Some[int64](2),
+	}, nil)
+	progress := func() string {
+		q := adminext.BacklogQuery{Groups: []string{rocketmq.ToolsGroup}, Queues: true}
+		queue := check.Must(admin.Backlogs(t.Context(), a, q))[0].Queues[0]
+		return fmt.Sprint(queue.Offset, queue.InFlight, queue.AwaitsReset)
+	}
+	before := progress()
+
+	reader := logInAs(t, cfg, "reader")
+	reader.hides(reader.shows("/", "You are logged in as reader"), "Log in as")
+	reader.shows("/messages?topic=orders", "order-2.*order-1.*order-0")
+
+	const look = rocketmq.PullSubscription
+	for _, row := range []struct {
+		group, topic string
+		flags        int32
+		want         code.Response
+	}{
+		{rocketmq.ToolsGroup, "orders", look, code.Success},
+		{rocketmq.ToolsGroup, "sessions", look, code.NoPermission},
+		{rocketmq.ToolsGroup, "%RETRY%billing", look, code.NoPermission},
+		{rocketmq.ToolsGroup, "orders", look | rocketmq.PullCommit, code.NoPermission},
+		{rocketmq.ToolsGroup, "orders", look | rocketmq.PullSuspend, code.NoPermission},
+		{rocketmq.ToolsGroup, "orders", 0, code.NoPermission},
+		{"billing", "orders", look, code.NoPermission},
+	} {
+		pull := testcluster.Pull(row.group, row.topic, 0, 2)
+		pull.SysFlag = row.flags
+		reply := c.As("reader", "reader-secret").Reply(a, code.PullMessage, pull, nil)
+		check.Equal(t, fmt.Sprint(row), code.Response(reply.Code), row.want)
+	}
+	check.Equal(t, "the progress of the tools' group", progress(), before)
+}
