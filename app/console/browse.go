@@ -18,6 +18,8 @@ const (
 	// After scanTime a page shows what it has found. After scanTimeout it gives up a request too.
 	scanTime    = 2 * time.Second
 	scanTimeout = 10 * time.Second
+	// maxTailRows is the number of messages that a tail keeps, as in console.js.
+	maxTailRows = 500
 )
 
 // cursor returns a parameter, or nil if it is absent. The caller must check r.invalid.
@@ -32,14 +34,14 @@ func (r *request) cursor(name string) cursor {
 // rowFunc returns the cells of a message, or nil to leave it out.
 type rowFunc func(adminclient.Queue, *adminclient.Message) []any
 
-// scan fills a table with one page of the messages that pass the request's filter, newest first.
-func (r *request) scan(t *table, search *search, spans []adminclient.Span, row rowFunc) scanResult {
+// scan fills a table with up to limit messages that pass the request's filter, newest first.
+func (r *request) scan(t *table, search *search, spans []adminclient.Span, limit int, row rowFunc) scanResult {
 	soft, cancelSoft := context.WithTimeout(r.ctx, scanTime)
 	defer cancelSoft()
 	hard, cancelHard := context.WithTimeout(r.ctx, scanTimeout)
 	defer cancelHard()
 	client := r.bulkClient()
-	result := scanNewest(soft, spans, func(s adminclient.Span) (list []scanned, _ error) {
+	result := scanNewest(soft, spans, limit, func(s adminclient.Span) (list []scanned, _ error) {
 		err := client.ScanSpans(hard, []adminclient.Span{s}, func(m *adminclient.Message) error {
 			if offset := m.OffsetIn(s.Queue); offset < s.End {
 				one := scanned{offset: offset, storedMs: m.Record.StoreTimestamp(), tally: content.Tally{Examined: 1}}
@@ -85,7 +87,7 @@ func (r *request) browse(t *table, spans []adminclient.Span, row rowFunc) {
 			delete(next, nameOf(s.Queue))
 		}
 	}
-	result := r.scan(t, search, spans, row)
+	result := r.scan(t, search, spans, pageSize, row)
 	for _, s := range result.rest {
 		next[nameOf(s.Queue)] = s.End
 	}
@@ -129,9 +131,18 @@ func (r *request) tail(t *table, spans []adminclient.Span, row rowFunc) {
 		spans[i].Begin = max(s.Begin, after[nameOf(s.Queue)])
 		next[nameOf(s.Queue)] = s.End
 	}
-	result := r.scan(t, search, spans, row)
+	limit := maxTailRows - 1 // The link to the others must stay too.
+	if after == nil {
+		limit = pageSize
+	}
+	result := r.scan(t, search, spans, limit, row)
 	if skipped := adminclient.CountMessages(result.rest); skipped > 0 && after != nil {
-		t.add(r.T("Messages that the tail has passed over here: %d", skipped))
+		rest := cursor{}
+		for _, s := range result.rest {
+			rest[nameOf(s.Queue)] = s.End
+		}
+		t.add(link(r.T("Messages that the tail has passed over here: %d", skipped),
+			r.hrefWith("tail", "", "after", "", "seen", "", "at", rest)))
 	}
 	t.Empty = "Waiting for messages…"
 	r.RefreshSeconds = 1

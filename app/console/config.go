@@ -58,13 +58,12 @@ func showConfiguration(r *request) error {
 		total = len(states)
 		r.noteProxyOverrides(servers)
 	}
-	r.addSettings(serverconf.Compare(defaults, servers), total)
+	r.addSettings(serverconf.Compare(defaults, servers), unitsOf(defaults), total)
 	return nil
 }
 
-func (r *request) addSettings(settings []serverconf.Setting, servers int) {
+func (r *request) addSettings(settings []serverconf.Setting, units map[string]string, servers int) {
 	t := newTable("Setting", "State", "Value", "Servers", "Castor's default")
-	shown := func(value string) cell { return toCell(cmp.Or(value, "–")) }
 	// A search covers every key.
 	limits := map[string]serverconf.Variation{"own": serverconf.PerServer, "all": serverconf.AsDefault}
 	limit := cmp.Or(limits[r.text("show")], serverconf.Changed)
@@ -73,6 +72,7 @@ func (r *request) addSettings(settings []serverconf.Setting, servers int) {
 		if !r.matches(s.Key) || isHidden {
 			continue
 		}
+		shown := func(value string) cell { return r.settingCell(value, units[s.Key]) }
 		for _, value := range slices.Sorted(maps.Keys(s.Servers)) {
 			where := prose(strings.Join(s.Servers[value], ", "))
 			if len(s.Servers[value]) == servers {

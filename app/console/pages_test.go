@@ -138,7 +138,7 @@ func TestPagesOfServers(t *testing.T) {
 		`a #0 Timer messages .*`+
 		`sessions 2 h a state The last message of each key, for good a$`)
 	v.shows("/config", `a #0 · \S+ Master Castor embedded \d .*Name server Castor embedded.*`+
-		`fileReservedTime Differs 48 a #0 72 fileReservedTime Differs 72 b #0 72 .*`+
+		`fileReservedTime Differs 48 h \(2 d\) a #0 72 h .* fileReservedTime Differs 72 h \(3 d\) b #0 72 h .*`+
 		`flushDiskType Changed ASYNC_FLUSH All`)
 	v.hides(v.shows("/config?q=credentials", `innerClientAuthenticationCredentials Changed \*+ All`), "hush")
 	v.shows("/config?of=namesrv&show=own", "listenPort Per server")
@@ -182,7 +182,7 @@ func TestPagesOfATenant(t *testing.T) {
 	v.expect("GET /names?kind=topic", "", `["orders"]`)
 	v.expect("GET /names?kind=group", "", `["billing"]`)
 	for _, path := range []string{"/disks", "/config", "/config?of=namesrv", "/brokers"} {
-		v.hides(v.shows(path, "Log in as a user who may"), "<table", a+"</td>")
+		v.hides(v.shows(path, "You are logged in as u"), "<table", a+"</td>")
 	}
 	v.hides(v.shows("/producers", "no permission.* some data is missing"), "No producer", "No proxy")
 

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"html"
 	"testing"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
@@ -58,4 +59,42 @@ func TestTheRightToReadATopicSufficesToBrowseIt(t *testing.T) {
 		check.Equal(t, fmt.Sprint(row), code.Response(reply.Code), row.want)
 	}
 	check.Equal(t, "the progress of the tools' group", progress(), before)
+}
+
+func TestASessionWhosePasswordHasChangedGetsTheLogin(t *testing.T) {
+	_, _, cfg := twoGroups(t, withUsers)
+	root := logInAs(t, cfg, "root")
+	root.expect("POST /users", "user=shop&password=shop-secret&type=Super", "Done")
+	shop := logInAs(t, cfg, "shop")
+	shop.shows("/users", "shop a Super")
+	root.expect("POST /user?user=shop", "password=another", "Done")
+	shop.expect("GET /users", "", "<h1>Log in</h1>")
+	root.expect("POST /user?user=root", "password=another&type=Super&status=enable", "<h1>Log in</h1>")
+}
+
+func TestATailKeepsABurstAndLeadsToTheRest(t *testing.T) {
+	c, a, cfg := twoGroups(t, testcluster.Keys{"flushDiskType": "ASYNC_FLUSH"})
+	v := visit(t, Config{Admin: cfg})
+	const tail = "/messages?topic=orders&tail=1&after=a/0.0"
+	send := func(from, to int) {
+		for i := from; i < to; i++ {
+			c.OK(a, code.SendMessage, testcluster.Send("orders", 0), fmt.Append(nil, "order-", i))
+		}
+	}
+	send(0, 120)
+	v.hides(v.shows(tail, "order-119 .* order-0 "), "passed over")
+	send(120, 510)
+	rest := captures(`<a href="([^"]*)">Messages that the tail`, v.shows(tail, "order-11 .*passed over here: 11"))
+	v.hides(v.shows(html.UnescapeString(rest[0]), "order-10 .* order-0 "), "order-11")
+}
+
+func TestSettingsHaveTheirUnits(t *testing.T) {
+	r := new(request)
+	for want, got := range map[string]cell{
+		"720 h (30 d)": r.settingCell("720", "h"), "25 h": r.settingCell("25", "h"), "-1": r.settingCell("-1", "h"),
+		"4194304 B (4.0 MiB)": r.settingCell("4194304", "B"), "8": r.settingCell("8", ""), "–": r.settingCell("", "ms"),
+		"75 %": r.settingCell("75", "%"),
+	} {
+		check.Equal(t, "the value", got.Text, want)
+	}
 }

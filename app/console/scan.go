@@ -116,10 +116,10 @@ type scanResult struct {
 	err      error              // Why some queues could not be read. They are part of rest.
 }
 
-// scanNewest merges spans from their ends until it has a page of matches or has used its budget.
+// scanNewest merges spans from their ends until it has limit matches or has used its budget.
 // read returns the messages of a span in their order.
 func scanNewest(
-	ctx context.Context, spans []adminclient.Span, read func(adminclient.Span) ([]scanned, error),
+	ctx context.Context, spans []adminclient.Span, limit int, read func(adminclient.Span) ([]scanned, error),
 ) (result scanResult) {
 	var readers []*queueReader
 	active := heap.New((*queueReader).before, func(*queueReader, int) {})
@@ -131,7 +131,7 @@ func scanNewest(
 	offsetsRead := int64(0)
 	bytesRead := 0
 	progress := false
-	for active.Len() > 0 && len(result.rows) < pageSize {
+	for active.Len() > 0 && len(result.rows) < limit {
 		q := active.Items[0]
 		if len(q.buffer) > 0 {
 			m := q.newest()

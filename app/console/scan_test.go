@@ -37,7 +37,7 @@ func TestPagesOfAScanHaveEveryMatchOnceAndNewestFirst(t *testing.T) {
 		}
 		seen, lastMs, examined := map[any]bool{}, int64(1<<62), int64(0)
 		for len(spans) > 0 {
-			result := scanNewest(t.Context(), spans, func(s adminclient.Span) ([]scanned, error) {
+			result := scanNewest(t.Context(), spans, pageSize, func(s adminclient.Span) ([]scanned, error) {
 				return slices.DeleteFunc(slices.Clone(queues[s.Queue.QueueID]), func(m scanned) bool {
 					return m.offset < s.Begin || m.offset >= s.End
 				}), nil
@@ -58,7 +58,7 @@ func TestPagesOfAScanHaveEveryMatchOnceAndNewestFirst(t *testing.T) {
 func TestAScanStopsAtItsBudgetAndKeepsWhatItCouldNotRead(t *testing.T) {
 	for size, most := range map[int]int64{1: maxScanMessages + 2*maxBatch, 4 << 20: 24} {
 		spans := []adminclient.Span{spanOf(0, 0, 1e9), spanOf(1, 3, 7)}
-		result := scanNewest(t.Context(), spans, func(s adminclient.Span) (list []scanned, _ error) {
+		result := scanNewest(t.Context(), spans, pageSize, func(s adminclient.Span) (list []scanned, _ error) {
 			if s.Queue.QueueID == 1 {
 				return nil, errors.New("down")
 			}

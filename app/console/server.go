@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
@@ -202,9 +203,10 @@ func (s *Server) answer(w http.ResponseWriter, req *http.Request, handler func(*
 	r.Lang = chooseLanguage(w, req)
 	r.chooseZone()
 	r.session = r.findSession()
+	transport := &failFastTransport{next: s.cfg.Admin.Transport}
 	if r.session != nil {
 		r.User = r.session.credentials.AccessKey
-		r.admin = r.client(r.session.credentials, &failFastTransport{next: s.cfg.Admin.Transport})
+		r.admin = r.client(r.session.credentials, transport)
 	} else if req.URL.Path != "/login" {
 		r.demandLogin()
 		return
@@ -222,7 +224,10 @@ func (s *Server) answer(w http.ResponseWriter, req *http.Request, handler func(*
 	if req.Method == http.MethodPost && hasOutcome {
 		r.audit(err)
 	}
-	if !r.responded {
+	isRefused := transport.refused.Load() || adminclient.Code(err) == code.NoPermission
+	if isRefused && r.hasLostPassword() {
+		r.demandLogin()
+	} else if !r.responded {
 		r.render(err)
 	}
 }

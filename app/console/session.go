@@ -117,6 +117,18 @@ func (r *request) recheck(s *session, now time.Time) bool {
 	if r.http.Method != http.MethodPost && now.Sub(time.UnixMilli(s.checkedMs.Load())) < recheckInterval {
 		return true
 	}
+	return r.verify(s, now)
+}
+
+// hasLostPassword reports whether the refusals on a page come from a password that has changed
+// since its last check. A POST has just had that check.
+func (r *request) hasLostPassword() bool {
+	mayHave := r.User != "" && r.http.Method == http.MethodGet && !r.responded
+	return mayHave && !r.verify(r.session, r.server.clock.Now())
+}
+
+// verify is recheck without its interval.
+func (r *request) verify(s *session, now time.Time) bool {
 	if _, err := r.authenticate(s.credentials); adminclient.Code(err) == code.NoPermission {
 		r.server.sessions.remove(s)
 		return false

@@ -2,7 +2,9 @@ package console
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -74,6 +76,8 @@ func (t *Transport) Close() {
 type failFastTransport struct {
 	next   adminclient.Transport
 	failed sync.Map // Errors by address.
+	// refused is set once a server has answered NO_PERMISSION.
+	refused atomic.Bool
 }
 
 func (t *failFastTransport) Call(
@@ -83,8 +87,13 @@ func (t *failFastTransport) Call(
 		return nil, err.(error)
 	}
 	reply, err := t.next.Call(ctx, addr, rc, h, data)
+	if reply != nil && code.Response(reply.Code) == code.NoPermission {
+		t.refused.Store(true)
+	}
 	// These requests wait for a client or for replicas.
-	if err != nil && rc != code.GetConsumerRunningInfo && rc != code.SendMessageV2 {
+	waits := rc == code.GetConsumerRunningInfo || rc == code.SendMessageV2
+	// A server that has only closed the connection costs no timeout, and may answer on the next.
+	if err != nil && !waits && !errors.Is(err, remoting.ErrClosed) {
 		t.failed.Store(addr, err)
 	}
 	return reply, err

@@ -2,6 +2,7 @@
 const main = document.querySelector("main");
 const MAX_TAIL_ROWS = 500;
 const PAGE_ROWS = 50;
+const DONE_MS = 10000; // For so long, a live page confirms the change that has led to it.
 const STALE_AFTER_MS = 10000; // It counts from the time when an update was due.
 
 // The server formats times, so the first page is loaded again once it can know the zone.
@@ -69,7 +70,11 @@ async function copy(event) {
 
 const controls = () => [...main.querySelectorAll("a, button")];
 const identity = (control) => control.href ?? control.form?.action;
-let edited = false;
+// An update would replace what was typed. A field that has its first value again holds nothing back.
+const isEdited = (field) =>
+  field.options
+    ? field.selectedIndex !== Math.max(0, [...field.options].findIndex((option) => option.defaultSelected))
+    : field.value !== field.defaultValue;
 let updatedAt = Date.now();
 
 function showStale() {
@@ -83,6 +88,7 @@ function checkAge() {
 }
 
 function paused() {
+  const edited = [...main.querySelectorAll("input, select, textarea")].some(isEdited);
   return edited || document.hidden || !document.querySelector("#live").checked ||
     !getSelection().isCollapsed || main.querySelector("input:focus, select:focus, :active");
 }
@@ -101,7 +107,7 @@ function keepRows(next) {
 // Refreshes a live page in place. It keeps the keyboard focus, and waits while the user is busy.
 async function refresh() {
   const url = new URL(main.dataset.tail ?? location, location);
-  url.searchParams.delete("done");
+  if (performance.now() > DONE_MS) url.searchParams.delete("done");
   const response = await fetch(url, { signal: AbortSignal.timeout(30000) });
   if (response.redirected) return location.assign(response.url);
   const next = new DOMParser().parseFromString(await response.text(), "text/html").querySelector("main");
@@ -162,7 +168,6 @@ async function search(bar, wantedRows) {
 announceZone();
 for (const bar of main.querySelectorAll("#search")) search(bar, PAGE_ROWS);
 setInterval(checkAge, 500);
-main.addEventListener("input", () => (edited = true));
 for (const type of ["input", "focusin"]) main.addEventListener(type, suggest);
 for (const type of ["click", "keydown"]) main.addEventListener(type, copy);
 for (const type of ["pointermove", "pointerdown"]) document.addEventListener(type, point);
