@@ -79,6 +79,9 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 		delete(variables, "ROCKETMQ_ACCESS_KEY")
 		delete(variables, "ROCKETMQ_SECRET_KEY")
 	}
+	if err := checkCredentials(path, variables); err != nil {
+		return nil, nil, err
+	}
 	maps.DeleteFunc(variables, func(name, _ string) bool { return getenv(name) != "" })
 	domain := Env{Getenv: getenv}.javaProperty(DomainProperty)
 	if domain != "" && len(namedServers(getenv, args)) == 0 {
@@ -245,6 +248,17 @@ func readProfile(path, home string) (map[string]string, error) {
 		return nil, fmt.Errorf("%s has no namesrvAddr", path)
 	}
 	return variables, nil
+}
+
+// checkCredentials fails if the variables of a profile have only one of its two keys.
+func checkCredentials(path string, variables map[string]string) error {
+	switch user, password := variables["ROCKETMQ_ACCESS_KEY"], variables["ROCKETMQ_SECRET_KEY"]; {
+	case user != "" && password == "":
+		return fmt.Errorf("the profile %s has an accessKey, but no secretKey; add that, or remove both", path)
+	case user == "" && password != "":
+		return fmt.Errorf("the profile %s has a secretKey, but no accessKey; add that, or remove both", path)
+	}
+	return nil
 }
 
 // ResolvePath returns the file that a path means in a file of the folder dir. An empty path stays empty.

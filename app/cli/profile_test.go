@@ -57,6 +57,8 @@ func TestBadProfile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "profile")
 	for _, c := range [][2]string{
 		{"", "no such file"}, {"accessKey=u", "no namesrvAddr"}, {"\naccesKey=u", ":2: unknown"},
+		{"namesrvAddr=a:1\naccessKey=u", path + " has an accessKey, but no secretKey"},
+		{"namesrvAddr=a:1\nsecretKey=p", path + " has a secretKey, but no accessKey"},
 	} {
 		if c[0] != "" {
 			check.NoError(t, os.WriteFile(path, []byte(c[0]), 0o600))

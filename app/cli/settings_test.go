@@ -23,7 +23,11 @@ func TestProfileWithAValueThatWouldBeMisreadIsRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "profile")
 	env := map[string]string{ProfileVariable: path}
 	for line, want := range doubtfulLines {
-		check.NoError(t, os.WriteFile(path, []byte("namesrvAddr=a:1\r\n"+line), 0o600))
+		text := "namesrvAddr=a:1\r\n" + line
+		if strings.HasPrefix(line, "secretKey") {
+			text += "\r\naccessKey=u"
+		}
+		check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		_, _, err := Profile(func(name string) string { return env[name] }, nil)
 		got := fmt.Sprint(err)
 		named := strings.Contains(got, path+":2: ") && strings.Contains(got, want) && !strings.Contains(got, "hunter")

@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -49,6 +50,8 @@ var (
 	errEmptyFile = errors.New("the ACL file is empty")
 	// quotedInput matches the parts of the YAML library's errors that can repeat a secret.
 	quotedInput = regexp.MustCompile("(?s)`.*`|anchor '.*'|secretKey\\S+|invalid map key.*")
+	// beforeValue matches a line's indentation, its key, and the separator that follows.
+	beforeValue = regexp.MustCompile(`^[\s\pZ-]*(\w+[\s\pZ]*[:：][\s\pZ]?)?`)
 	goTypes     = strings.NewReplacer(
 		"type auth.plainAccount", "the keys of an account", "type auth.plainDocument", "the keys of the file")
 )
@@ -60,7 +63,8 @@ func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
 	case errors.Is(err, io.EOF):
 		return errEmptyFile
 	case err != nil:
-		return fmt.Errorf("%.500s", goTypes.Replace(quotedInput.ReplaceAllString(err.Error(), "(hidden)")))
+		cause := goTypes.Replace(quotedInput.ReplaceAllString(err.Error(), "(hidden)"))
+		return fmt.Errorf("%.500s%s", cause, oddCharacter(text))
 	}
 	var rest any
 	restErr := d.Decode(&rest)
@@ -69,6 +73,18 @@ func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
 		return errors.New("the ACL or credentials file has more than one YAML document")
 	}
 	return nil
+}
+
+// oddCharacter names the first character up to the value of a line that only looks like a blank or
+// a colon. It does not look at values, which may be secrets.
+func oddCharacter(text []byte) string {
+	for i, line := range strings.Split(string(text), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if cause := textfile.OddInYAML(beforeValue.FindString(line), i+1); cause != "" {
+			return cause
+		}
+	}
+	return ""
 }
 
 // normalize accepts what RocketMQ 4 does, with a warning: the last of several equal keys counts, and

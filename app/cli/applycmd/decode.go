@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"reflect"
 	"regexp"
@@ -12,13 +11,12 @@ import (
 	"sort"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/typed"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
@@ -106,22 +104,8 @@ func failingLine(text []byte, whole error) int {
 func likelyCause(text []byte, failing int) string {
 	lines := bytes.Split(text, []byte("\n"))
 	for n := min(failing, len(lines)); n >= max(failing-1, 1); n-- {
-		if cause := oddCharacter(string(lines[n-1]), n); cause != "" {
+		if cause := textfile.OddInYAML(string(lines[n-1]), n); cause != "" {
 			return cause
-		}
-	}
-	return ""
-}
-
-// oddCharacter names a character in a part of a line that YAML does not take for what it looks like.
-func oddCharacter(text string, line int) string {
-	if !utf8.ValidString(text) {
-		return fmt.Sprintf("; line %d is not UTF-8, so save the file in that encoding", line)
-	}
-	for _, r := range text {
-		isWideBlank := r > unicode.MaxASCII && unicode.IsSpace(r)
-		if r == '\t' || r == '：' || isWideBlank {
-			return fmt.Sprintf("; line %d has %+q, but YAML takes only plain blanks and colons", line, r)
 		}
 	}
 	return ""
@@ -180,7 +164,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, at place, what string) {
 	case kind != reflect.Map && kind != reflect.Struct:
 		wanted = scalar(n, v, unitOf(what))
 	case n.Kind != yaml.MappingNode && !isNull(n):
-		wanted = "a mapping, with lines such as name: value" + oddCharacter(n.Value, n.Line)
+		wanted = "a mapping, with lines such as name: value" + textfile.OddInYAML(n.Value, n.Line)
 	case kind == reflect.Map:
 		d.mapping(n, v, at)
 	default:
@@ -268,7 +252,7 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, at place, what string
 			name, _, _ := strings.Cut(e.key, ":") // {name:value} is one key, whose value is not to be shown.
 			name, _, _ = strings.Cut(name, "：")
 			d.refuseLine(e.line, "%s has no field %q%s", what, clip(name),
-				cmp.Or(oddCharacter(e.key, e.line), attributeHint(name, v.Type()), hint(name, names)))
+				cmp.Or(textfile.OddInYAML(e.key, e.line), attributeHint(name, v.Type()), hint(name, names)))
 		}
 	}
 }
