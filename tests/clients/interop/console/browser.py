@@ -18,7 +18,7 @@ from tests.lib.processes import Process
 FLAGS = """--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --hide-scrollbars
 --disable-component-update --disable-sync --disable-dev-shm-usage --window-size=1360,1100
 --disable-features=BackForwardCache,RenderDocument,SpareRendererForSitePerProcess""".split()
-TAB, ENTER = "\ue004", "\ue007"
+BACKSPACE, TAB, ENTER = "\ue003", "\ue004", "\ue007"
 WAIT_SECONDS = 40
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

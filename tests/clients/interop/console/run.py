@@ -12,8 +12,8 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from tests.clients.interop.console import messages, pages
-from tests.clients.interop.console.browser import ENTER, TAB, WAIT_SECONDS, Browser
+from tests.clients.interop.console import answers, messages, pages
+from tests.clients.interop.console.browser import BACKSPACE, ENTER, TAB, WAIT_SECONDS, Browser
 from tests.lib import CASTOR, builds, clusters, frames
 from tests.lib.checks import wait
 from tests.lib.clusters import Cluster
@@ -321,6 +321,7 @@ def failover(shop: Shop, b: Browser) -> None:
     b.expect(f"in per second [1-9].*An acknowledgement means.*{first.address} Master")
     b.press("Make master")
     b.press("Make master")
+    b.expect("Done. Replica #. is the master of broker-a")
     b.expect(f"Every broker group accepts.*{first.address} In sync.*Planned broker . was named")
     wait("the mark", lambda: b.script("return document.querySelector('.mark[data-text*=named]')"), WAIT_SECONDS)
     b.expect(r"in per second [1-9]")
@@ -367,10 +368,36 @@ def users(shop: Shop, b: Browser) -> None:
         shop.java("accessCalls", cluster.broker.address)
         b.press("Log out.*")
         b.press("Log in", user="reader", password="reader-secret")
+        b.open("/")
+        b.expect("You are logged in as reader")
         b.open("/topic?topic=orders")
         b.expect("broker-a 7 0 0")
         b.press("Send", body="refused")
         b.expect("The request failed.*no permission")
+
+
+def open_questions(shop: Shop, b: Browser) -> None:
+    """What is confirmed is what is done, although the cluster changes before the answer."""
+    with clusters.TwoGroups(shop.directory / "two").start() as cluster:
+        b.base = start_console(cluster)
+        till = answers.Till(cluster)
+        answers.resets(till, b)
+        answers.dead_letters(till, b)
+
+
+def refused_form(_: Shop, b: Browser) -> None:
+    """A refused form keeps its values, and a filter that is emptied again lets the live updates go on."""
+    b.open("/topic/edit")
+    b.press("Save", topic="orders", read="5", type="FIFO")
+    b.expect("correct the marked field.*This name is taken")
+    b.screenshot("refused")
+    values = "const f = document.activeElement.form; return [document.activeElement.name, f.read.value, f.type.value]"
+    wait("the focus", lambda: b.script("return document.activeElement.form") is not None, WAIT_SECONDS)
+    assert b.script(values) == ["topic", "5", "FIFO"], b.script(values)
+    b.open("/groups")
+    b.type("main [name=q]", "x", BACKSPACE)
+    b.script("document.activeElement.blur(); document.querySelector('h1').id = 'old'")
+    wait("an update", lambda: not b.script("return document.querySelector('#old')"), WAIT_SECONDS)
 
 
 def many_topics(shop: Shop, b: Browser) -> None:
@@ -402,7 +429,7 @@ def run(suite: Suite) -> None:
     cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
     if suite.castor:
         cases = [setup, lag, find_message, lost_orders, browse, search, send_again, layout, wrapped_command, stale,
-                 recover, slow_consumer, *cases, failover, users, *[many_topics] * LONG]
+                 refused_form, recover, slow_consumer, *cases, failover, users, open_questions, *[many_topics] * LONG]
     with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
           clusters.single(suite.directory, "java")) as group:
         shop = Shop(group.start())
