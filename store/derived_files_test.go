@@ -258,3 +258,16 @@ func TestSingleBrokerNamesItsLostActiveSegment(t *testing.T) {
 	cfg.AcceptLoss = true
 	check.NoError(t, check.Must(Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())).Close())
 }
+
+func TestSingleBrokerWithoutItsLogNamesTheRemedy(t *testing.T) {
+	cfg := testConfig(t.TempDir(), false)
+	s := openStore(t, cfg, vfs.Unsynced{})
+	s.put("T", 0, "k", 100)
+	folder := filepath.Dir(s.Log.Segments()[0].Path)
+	s.stop()
+	check.NoError(t, os.RemoveAll(folder))
+	_, err := Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())
+	check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), layout.Remedy), true)
+	cfg.AcceptLoss = true
+	check.NoError(t, check.Must(Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop())).Close())
+}
