@@ -152,3 +152,15 @@ func TestACommandAsksAgainIfTheClusterHasChanged(t *testing.T) {
 		d.contains(d.answer("topic delete T", 0, arrive, arrive), "Deleted the topic T")
 	})
 }
+
+func TestTimeAloneDoesNotRepeatTheQuestionAboutAnOldPassword(t *testing.T) {
+	withTwoGroups(t, func(d *daily) {
+		d.expect("user create shop -super -password-file - < one-secret", 0)
+		d.expect("user update shop -keep-old -password-file - < two-secret", 0)
+		d.signAs("shop", "one-secret")
+		d.expect("user show shop", 0)
+		d.signAs("root", "root-secret")
+		printed := d.answer("user update shop -end-old", 0, func() { time.Sleep(10 * time.Second) })
+		d.contains(printed, "The old password was used", "Ended the old password")
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/remoting/body"
@@ -203,7 +204,7 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		change.revoke)
 	keepsOld := flags.Bool("keep-old", false, "with -password-file, let the present password stay valid too")
 	endsOld := flags.Bool("end-old", false, "end the password that -keep-old has kept, and change nothing else")
-	confirm := confirmFlag(flags)
+	agree := agreeFlag(flags)
 	return func(ctx context.Context, t *tool) error {
 		u, err := change.record(t)
 		if err != nil {
@@ -216,7 +217,7 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		case *endsOld && namesChange:
 			return errors.New("give -end-old without other changes")
 		case *endsOld:
-			return t.endOldPassword(ctx, confirm)
+			return t.endOldPassword(ctx, agree)
 		case !namesChange:
 			return errNothingNamed
 		}
@@ -239,7 +240,7 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		locksOut := losesRank || !isEnabled(u)
 		endsLogins := locksOut || u.Password != ""
 		if len(outdated) > 0 && endsLogins {
-			err = t.checkDispensable(ctx, present, locksOut)
+			err = t.checkDispensable(ctx, r, locksOut)
 		}
 		// The rights come first, because a new password may be that of this command.
 		if err == nil {
@@ -303,19 +304,15 @@ func (t *tool) updateUser(ctx context.Context, r *adminclient.Roster, outdated [
 
 // checkDispensable fails if the servers sign as the command line's user, or if locksOut is set and
 // this command does.
-func (t *tool) checkDispensable(ctx context.Context, present []storedUser, locksOut bool) error {
-	if locksOut && t.signsAsOperand() {
+func (t *tool) checkDispensable(ctx context.Context, r *adminclient.Roster, locksOut bool) error {
+	switch err := t.editor(r).CheckDispensable(ctx, t.operand, locksOut); {
+	case errors.Is(err, change.ErrOwnUser):
 		return unchanged("this command signs as the user %q; run it as another super user", t.operand)
-	}
-	for _, u := range present {
-		reserved, err := t.client.ReservedUsers(ctx, u.Addr)
-		if err != nil {
-			return unchanged("the users of %s cannot be read: %w", u.Name, err)
-		}
-		if reserved != nil && reserved.Servers == t.operand {
-			return unchanged("the servers sign as the user %q; castor rotate inner changes its password, "+
-				"or first give them another one in innerClientAuthenticationCredentials", t.operand)
-		}
+	case errors.Is(err, change.ErrServersUser):
+		return unchanged("the servers sign as the user %q; castor rotate inner changes its password, "+
+			"or first give them another one in innerClientAuthenticationCredentials", t.operand)
+	case err != nil:
+		return unchanged("%w", err)
 	}
 	return nil
 }
@@ -330,7 +327,7 @@ func defineUserDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if len(present) == 0 {
 			return t.userNotFound(ctx)
 		}
-		if err := t.checkDispensable(ctx, present, true); err != nil {
+		if err := t.checkDispensable(ctx, r, true); err != nil {
 			return err
 		}
 		err = confirm(ctx, t, func() string {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/change"
 )
 
 // This file has the parts of castor user that concern a user's old password.
@@ -50,7 +51,7 @@ func (t *tool) readOldPassword(ctx context.Context, r *adminclient.Roster) *oldP
 }
 
 // endOldPassword ends the old password of the command line's user. It asks first if that may still be in use.
-func (t *tool) endOldPassword(ctx context.Context, confirm func(context.Context, *tool, func() string) error) error {
+func (t *tool) endOldPassword(ctx context.Context, agree agreement) error {
 	r, present, err := t.presentUser(ctx)
 	if err != nil {
 		return err
@@ -67,13 +68,15 @@ func (t *tool) endOldPassword(ctx context.Context, confirm func(context.Context,
 	case isSuperUser && t.signsAsOperand() && t.client.Credentials.SecretKey != present[0].Password:
 		return unchanged("this command signs with the old password; put the new one into your profile first")
 	}
-	if err := t.checkDispensable(ctx, present, false); err != nil {
+	if err := t.checkDispensable(ctx, r, false); err != nil {
 		return err
 	}
-	err = confirm(ctx, t, func() string {
+	err = agree(ctx, t, func(terms *change.Terms) string {
 		const effect = "Applications that still have it will be refused."
+		isInUse := old.Used && old.Idle < inUseTime
+		terms.State(isInUse)
 		switch {
-		case old.Used && old.Idle < inUseTime:
+		case isInUse:
 			return fmt.Sprintf("The old password was used %s ago. %s", asAge(old.Idle.Milliseconds()), effect)
 		case unanswered != nil || old.Watched < inUseTime:
 			return "Not every broker can tell whether the old password is in use. " + effect
