@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from tests.deploy.operator_site import ADDRESS, HERE, SITE, SiteTest
+from tests.deploy.support import recipe
 from tests.lib import REPOSITORY, builds, manual
 from tests.lib.checks import eventually, wait
 from tests.lib.drivers import Driver
@@ -58,7 +59,7 @@ class HostsUnderLoadTest(SiteTest):
             self.expect("castor user show shop", "last used")
         self.assertEqual(self.operate(STARTS), started)
         with self.step("a further broker group", may_fail=False):
-            self.follow("Adding a broker group")
+            self.operate(recipe("deploy/hosts.md", "Adding a broker group").rstrip() + " -yes")
         with self.step("the rotations on six hosts"):
             self.assertEqual(self.follow("The secret, the inner password and the key", page).count("All 6 hosts"), 6)
         self.expect("castor status", "all is well")

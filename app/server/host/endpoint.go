@@ -105,6 +105,7 @@ func (s *Server) ready(ctx context.Context) error {
 // reload returns an error unless all parts use their present certificates, secrets and keys. The console has no
 // socket to ask, and follows its files within a second.
 func (s *Server) reload(ctx context.Context) error {
+	s.reloads.Add(1)
 	errs := []error{s.updateProfile()}
 	for _, p := range s.parts {
 		if p.name != Console {

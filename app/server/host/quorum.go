@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -42,13 +41,6 @@ func (s *Server) connect() (_ *adminclient.Client, closeAll func(), _ error) {
 	return adminclient.New(tool.Config), tool.Close, nil
 }
 
-// renewPassword gives a client the present password of the inner user, if the host has one and can read it.
-func (s *Server) renewPassword(client *adminclient.Client) {
-	if user, _ := auth.ParseCredentials(s.broker.InnerClientAuthenticationCredentials); user.AccessKey != "" {
-		client.Credentials = user
-	}
-}
-
 // updateProfile writes the profile again, with the present hosts and password.
 func (s *Server) updateProfile() error {
 	s.writingProfile.Lock()
@@ -56,17 +48,28 @@ func (s *Server) updateProfile() error {
 	return s.file.writeProfile(s.broker, s.knownHosts())
 }
 
-// poll calls step at an interval until that is done or ctx ends. After a failure it connects anew.
+// poll calls step at an interval until that is done or ctx ends. It connects anew after a failure, and
+// after the host has got new files.
 func (s *Server) poll(
 	ctx context.Context, interval time.Duration, what string, step func(*adminclient.Client) (done bool, _ error),
 ) {
 	var client *adminclient.Client
 	closeAll := func() {}
 	failures := 0
-	defer func() { closeAll() }()
+	reloads := s.reloads.Load()
+	disconnect := func() {
+		closeAll()
+		client = nil
+		closeAll = func() {}
+	}
+	defer disconnect()
 	for range lifecycle.Ticks(ctx, clock.Real{}, interval, nil) {
 		var done bool
 		var err error
+		if latest := s.reloads.Load(); latest != reloads {
+			reloads = latest
+			disconnect()
+		}
 		if client == nil {
 			var closeNew func()
 			if client, closeNew, err = s.connect(); err == nil {
@@ -74,7 +77,6 @@ func (s *Server) poll(
 			}
 		}
 		if err == nil {
-			s.renewPassword(client)
 			done, err = step(client)
 		}
 		switch {
@@ -83,9 +85,7 @@ func (s *Server) poll(
 		case err == nil:
 			failures = 0
 		default:
-			closeAll()
-			client = nil
-			closeAll = func() {}
+			disconnect()
 			failures++
 			if failures%noticePolls == 0 {
 				s.log.Warn(what, zap.Error(err))

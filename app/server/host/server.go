@@ -56,6 +56,7 @@ type Server struct {
 	hosts    atomic.Pointer[[]string] // See knownHosts.
 	// writingProfile keeps the profile in step with hosts.
 	writingProfile sync.Mutex
+	reloads        atomic.Int64 // It counts the calls of reload.
 	// proxyHosts is what knownHosts was at the last start of the proxy.
 	proxyHosts atomic.Pointer[[]string]
 	// forgetsQuorum makes the next start of the controller begin without a log.
