@@ -255,7 +255,6 @@ func TestPopBadRequestsChangeNothing(t *testing.T) {
 		{func(h *receipt.Handle) { h.Offset = 1 << 32 }, code.NoMessage},
 		{func(h *receipt.Handle) { h.QueueID = 1 }, code.MessageIllegal},
 		{func(h *receipt.Handle) { h.Source = receipt.RetryV2 }, code.TopicNotExist},
-		{func(h *receipt.Handle) { h.BrokerName = "a b" }, code.SystemError},
 	} {
 		h := valid
 		c.forge(&h)

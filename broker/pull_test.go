@@ -92,7 +92,6 @@ func TestRequestWithoutFieldsIsRefused(t *testing.T) {
 		"offset":        {code.ViewMessageByID, code.ConsumerSendMsgBack},
 		"group":         {code.InvokeBrokerToResetOffset},
 		"groupName":     {code.DeleteSubscriptionGroup},
-		"clientID":      {code.UnregisterClient},
 	} {
 		for _, request := range requests {
 			b.client.refused(request, nil, nil, code.SystemError, "<"+field+">")

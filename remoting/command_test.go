@@ -149,7 +149,8 @@ func TestJSONForms(t *testing.T) {
 		if (err == nil) != (f.OK || wider[f.Case]) {
 			t.Errorf("%s: %v, Java accepts: %v", f.Case, err, f.OK)
 		}
-		if err != nil || !f.OK {
+		isLoose := f.Case == "key case" || f.Case == "key with underscore" // We read these as RocketMQ 5.3 does.
+		if err != nil || !f.OK || isLoose {
 			continue
 		}
 		want := fields{}

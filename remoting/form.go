@@ -205,7 +205,7 @@ func formOf(c *Command) *form {
 	for first := true; s.next(first); first = false {
 		key, _ := s.key()
 		ok := true
-		switch string(c.bytes(key)) {
+		switch headerMember(c.bytes(key)) {
 		case "opaque":
 			ok = l.opaque()
 		case "extFields":

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -114,6 +115,27 @@ func TestForms(t *testing.T) {
 		if got := matched(t, f, []byte(strings.Replace(formSeed, tc.old, tc.new, 1))); got != tc.match {
 			t.Errorf("%s instead of %s: has the form: %v", tc.new, tc.old, got)
 		}
+	}
+}
+
+func TestMembersOfAHeaderMayBeSpelledLoosely(t *testing.T) {
+	const text = `{"Code":105,"OPAQUE":%d,"Flag":2,"ext_fields":{"topic":"T"}}`
+	var loose, exact Command
+	if err := errors.Join(
+		loose.Parse(frameOf(header.JSON, fmt.Sprintf(text, 5), "")),
+		exact.Parse(frameOf(header.JSON, `{"code":105,"opaque":5,"flag":2,"extFields":{"topic":"T"}}`, "")),
+	); err != nil || says(&loose) != says(&exact) {
+		t.Errorf("got %s, want %s: %v", says(&loose), says(&exact), err)
+	}
+	if f := formFrom(fmt.Appendf(nil, text, 5)); f == nil || !matched(t, f, fmt.Appendf(nil, text, 6)) {
+		t.Error("the next request does not have the form of the first")
+	}
+}
+
+func TestEmptyNumberOfAHeaderIsZero(t *testing.T) {
+	var c Command
+	if err := c.Parse(frameOf(header.JSON, `{"code":105,"version":"","flag":""}`, "")); err != nil || c.Code != 105 {
+		t.Errorf("got %s, %v", says(&c), err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -22,7 +23,7 @@ func (c *Command) parseJSON() error {
 	s.expect('{')
 	for first := true; s.next(first); first = false {
 		key, _ := s.key()
-		switch string(c.bytes(key)) {
+		switch headerMember(c.bytes(key)) {
 		case "code":
 			c.Code = s.int32()
 		case "flag":
@@ -47,6 +48,24 @@ func (c *Command) parseJSON() error {
 		return nil
 	}
 	return fmt.Errorf("%w: not the JSON of a command: %.80q", ErrHeader, s.b)
+}
+
+// headerMembers are the members of a JSON header that count.
+var headerMembers = [...]string{"code", "flag", "opaque", "version", "language", "remark", "extFields"}
+
+// headerMember returns the member that a key spells, however loosely, or "".
+func headerMember(key []byte) string {
+	for _, name := range headerMembers {
+		if string(key) == name {
+			return name
+		}
+	}
+	for _, name := range headerMembers {
+		if fastjson.Spells(key, name) {
+			return name
+		}
+	}
+	return ""
 }
 
 // parseJSONExt reads the object of ext fields. A number or boolean counts as its text, an object or array as its JSON; null is
@@ -299,7 +318,7 @@ func (s *jsonScan) plainField() (key, val span, ok bool) {
 	return span{int32(i + 1), int32(k - i - 1)}, span{int32(k + 3), int32(v - k - 3)}, true
 }
 
-// int32 reads a number, which may be quoted. A fraction is cut off; null is 0.
+// int32 reads a number, which may be quoted. A fraction is cut off. Null and "" are 0.
 func (s *jsonScan) int32() int32 {
 	raw := s.word()
 	n, ok := parseInt32(raw)
@@ -308,7 +327,7 @@ func (s *jsonScan) int32() int32 {
 			n, ok = parseInt32(whole)
 		}
 	}
-	if !ok && string(raw) != "null" {
+	if !ok && len(raw) > 0 && string(raw) != "null" {
 		s.fail()
 	}
 	return n

@@ -25,6 +25,9 @@ func (cl *Client) Represent(o Origin) {
 	cl.enc = header.Binary
 }
 
+// Represents reports whether a proxy has opened the connection for one client.
+func (c *Conn) Represents() bool { return c.represents }
+
 // announce writes the PROXY protocol header, if there is an address to announce.
 func (o *Origin) announce(nc *net.TCPConn) error {
 	if o == nil || !o.Addr.IsValid() {

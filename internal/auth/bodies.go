@@ -1,8 +1,11 @@
 package auth
 
 import (
+	"reflect"
+	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -10,6 +13,24 @@ import (
 )
 
 // The functions of this file find the resources in the bodies of requests.
+
+// CheckSpelling refuses a body in which a reader of exact names finds other resources than Each.
+// A proxy of format level 7 is such a reader, and may be the only judge of the caller.
+func (n *Needs) CheckSpelling(c *remoting.Command) error {
+	resources, decoded, err := n.More(c)
+	if decoded == nil || len(c.Body) == 0 {
+		return err
+	}
+	exact := reflect.New(reflect.TypeOf(decoded).Elem()).Interface()
+	if fastjson.UnmarshalExact(c.Body, exact) == nil {
+		judged, _, err := n.More(&remoting.Command{Body: fastjson.Marshal(exact)})
+		if err == nil && slices.Equal(judged, resources) {
+			return nil
+		}
+	}
+	return code.New(code.NoPermission, "the body spells its members otherwise than Java's client, and may have "+
+		"passed a proxy that skips those; upgrade the proxies, and finish the upgrade")
+}
 
 func batchAckResources(b *body.BatchAckMessageRequestBody) (list []Resource) {
 	for _, ack := range b.Acks {

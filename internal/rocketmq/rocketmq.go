@@ -19,6 +19,8 @@ const (
 	UserField = HopField + "User"
 	// HopOriginField is OriginField for the client of a proxy that is no member, and has not judged the request.
 	HopOriginField = HopField + "Origin"
+	// SpellingField marks a request whose proxy has read its body's loosely spelled members too.
+	SpellingField = HopField + "Spelling"
 	// DeadlineField holds the time on the receiver's clock after which it must not begin the request.
 	DeadlineField = HopField + "Deadline"
 	// EpochField holds the last master epoch in which the request may be served.

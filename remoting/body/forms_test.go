@@ -73,8 +73,10 @@ var different = map[string]string{
 	"reference $ref": `{"clientID":"c","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"classFilterMode":false,"codeSet":[],"expressionType":"TAG","subString":"*","subVersion":5,"tagsSet":[],"topic":"T"}],"unitMode":false},{"groupName":"H","subscriptionDataSet":[{"classFilterMode":false,"codeSet":[],"expressionType":"TAG","subString":"*","subVersion":5,"tagsSet":[],"topic":"T"}],"unitMode":false}],"heartbeatFingerprint":0,"producerDataSet":[],"withoutSub":false}`,
 	// A list that peers dereference is never left out.
 	"set given as null": `{"clientID":"c","consumerDataSet":[],"heartbeatFingerprint":0,"producerDataSet":[{"groupName":"P"}],"withoutSub":false}`,
-	// The member names are written, empty or not.
-	"key case and underscore": `{"brokerName":"","perm":0,"readQueueNums":0,"topicSysFlag":0,"writeQueueNums":0}`,
+	// Names match loosely, as they did up to RocketMQ 5.3.
+	"key case and underscore": `{"brokerName":"b","perm":0,"readQueueNums":4,"topicSysFlag":0,"writeQueueNums":0}`,
+	"key case":                `{"code":34,"flag":0,"language":"GO","version":0}`,
+	"key with underscore":     `{"code":34,"flag":0,"language":"GO","version":0}`,
 	// The Go client's spelling counts.
 	"running info, Go spelling": `{"mqPopTable":{},"mqTable":{{"brokerName":"b","queueId":1,"topic":"T"}:{"cachedMsgCount":0,"cachedMsgMaxOffset":0,"cachedMsgMinOffset":0,"cachedMsgSizeInMiB":0,"commitOffset":5,"droped":true,"lastConsumeTimestamp":0,"lastLockTimestamp":0,"lastPullTimestamp":0,"locked":false,"transactionMsgCount":0,"transactionMsgMaxOffset":0,"transactionMsgMinOffset":0,"tryUnlockTimes":0}},"properties":{},"statusTable":{},"subscriptionSet":[],"userConsumerInfo":{}}`,
 	// An empty text that Java could have as null is left out.

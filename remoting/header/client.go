@@ -13,6 +13,8 @@ type HeartbeatResponse struct {
 }
 
 // UnregisterClientRequest is UNREGISTER_CLIENT.
+//
+//header:tolerate clientID
 type UnregisterClientRequest struct {
 	ClientID      string `h:"clientID,required"`
 	ProducerGroup string `h:"producerGroup"`

@@ -59,6 +59,15 @@ func setOptInt[T int32 | int64](p *Opt[T], key, val []byte) error {
 	return nil
 }
 
+// intOrNone takes a value that does not parse for an absent one, as Java's RemotingCommand does.
+func intOrNone[T int32 | int64](val []byte) Opt[T] {
+	v, ok := parseInt(val)
+	if !ok || int64(T(v)) != v {
+		return Opt[T]{}
+	}
+	return Some(T(v))
+}
+
 // parseInt reads a decimal int64 with an optional sign, as Long.parseLong does. It collects the negative value, whose range
 // is the larger one.
 func parseInt(b []byte) (int64, bool) {

@@ -104,9 +104,10 @@ func TestIntegers(t *testing.T) {
 		{val: "-"}, {val: "+"}, {val: "--1"}, {val: "1 "}, {val: " 1"}, {val: "1.0"}, {val: "0x1"}, {val: "1_0"}, {val: "null"},
 	} {
 		var pull PullMessageRequest
+		var h Header = &pull
 		check := func(key string, ok bool, got func() int64) {
 			t.Helper()
-			err := setField(&pull, []byte(key), []byte(tc.val))
+			err := setField(h, []byte(key), []byte(tc.val))
 			var fe *FieldError
 			switch {
 			case ok && (err != nil || got() != tc.want):
@@ -119,10 +120,11 @@ func TestIntegers(t *testing.T) {
 		}
 		check("queueId", tc.ok32, func() int64 { return int64(pull.QueueID) })
 		check("queueOffset", tc.ok64, func() int64 { return pull.QueueOffset })
-		pull.MaxMsgBytes = Some[int32](5)
-		check("maxMsgBytes", tc.ok32 || tc.optionalAbsent, func() int64 { return int64(pull.MaxMsgBytes.V) })
-		if pull.MaxMsgBytes.Ok != tc.ok32 {
-			t.Errorf("maxMsgBytes=%q: present is %v", tc.val, pull.MaxMsgBytes.Ok)
+		reset := ResetOffsetRequest{QueueID: Some[int32](5)}
+		h = &reset
+		check("queueId", tc.ok32 || tc.optionalAbsent, func() int64 { return int64(reset.QueueID.V) })
+		if reset.QueueID.Ok != tc.ok32 {
+			t.Errorf("queueId=%q: present is %v", tc.val, reset.QueueID.Ok)
 		}
 	}
 }

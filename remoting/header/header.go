@@ -10,6 +10,10 @@
 // "//header:tolerate key..." on a struct exempts the required fields that some client omits, that
 // Java serves the request without, or that the handler checks itself.
 //
+// A request of producers and consumers has "//header:needs key..." instead. It lists the fields
+// without which Java cannot serve the request either, or on which data depends. Each other field
+// may be absent, and a number in it that does not parse counts as absent, as in Java.
+//
 // Encoding always writes required strings, and numbers and booleans that are not Opt. It leaves out
 // other strings that are empty: on the wire an empty string and none are the same.
 //

@@ -737,15 +737,6 @@ func (h *UnregisterClientRequest) SetAt(i int, key, val []byte) error {
 	return nil
 }
 
-// Missing implements Checker.
-func (h *UnregisterClientRequest) Missing(present uint64) string {
-	switch {
-	case present&(1<<0) == 0:
-		return "clientID"
-	}
-	return ""
-}
-
 // AppendFields implements Appender.
 func (h *UnregisterClientRequest) AppendFields(w *Writer) {
 	w.String("clientID", h.ClientID)
@@ -2073,13 +2064,13 @@ func (h *PopLiteMessageRequest) SetAt(i int, key, val []byte) error {
 	case 2:
 		h.Topic = string(val)
 	case 3:
-		return setInt(&h.MaxMsgNum, key, val)
+		h.MaxMsgNum = intOrNone[int32](val).V
 	case 4:
-		return setInt(&h.InvisibleTime, key, val)
+		h.InvisibleTime = intOrNone[int64](val).V
 	case 5:
-		return setInt(&h.PollTime, key, val)
+		h.PollTime = intOrNone[int64](val).V
 	case 6:
-		return setInt(&h.BornTime, key, val)
+		h.BornTime = intOrNone[int64](val).V
 	case 7:
 		h.AttemptID = string(val)
 	case 8:
@@ -2103,12 +2094,6 @@ func (h *PopLiteMessageRequest) Missing(present uint64) string {
 		return "consumerGroup"
 	case present&(1<<2) == 0:
 		return "topic"
-	case present&(1<<3) == 0:
-		return "maxMsgNum"
-	case present&(1<<4) == 0:
-		return "invisibleTime"
-	case present&(1<<5) == 0:
-		return "pollTime"
 	}
 	return ""
 }
@@ -3578,17 +3563,17 @@ func (h *PopMessageRequest) SetAt(i int, key, val []byte) error {
 	case 1:
 		h.Topic = aliasString(val)
 	case 2:
-		return setInt(&h.QueueID, key, val)
+		h.QueueID = intOrNone[int32](val).V
 	case 3:
-		return setInt(&h.MaxMsgNums, key, val)
+		h.MaxMsgNums = intOrNone[int32](val).V
 	case 4:
-		return setInt(&h.InvisibleTime, key, val)
+		h.InvisibleTime = intOrNone[int64](val).V
 	case 5:
-		return setInt(&h.PollTime, key, val)
+		h.PollTime = intOrNone[int64](val).V
 	case 6:
-		return setInt(&h.BornTime, key, val)
+		h.BornTime = intOrNone[int64](val).V
 	case 7:
-		return setInt(&h.InitMode, key, val)
+		h.InitMode = intOrNone[int32](val).V
 	case 8:
 		h.ExpType = aliasString(val)
 	case 9:
@@ -3618,16 +3603,6 @@ func (h *PopMessageRequest) Missing(present uint64) string {
 		return "consumerGroup"
 	case present&(1<<1) == 0:
 		return "topic"
-	case present&(1<<2) == 0:
-		return "queueId"
-	case present&(1<<3) == 0:
-		return "maxMsgNums"
-	case present&(1<<4) == 0:
-		return "invisibleTime"
-	case present&(1<<5) == 0:
-		return "pollTime"
-	case present&(1<<7) == 0:
-		return "initMode"
 	}
 	return ""
 }
@@ -3758,9 +3733,9 @@ func (h *PeekMessageRequest) SetAt(i int, key, val []byte) error {
 	case 1:
 		h.Topic = string(val)
 	case 2:
-		return setInt(&h.QueueID, key, val)
+		h.QueueID = intOrNone[int32](val).V
 	case 3:
-		return setInt(&h.MaxMsgNums, key, val)
+		h.MaxMsgNums = intOrNone[int32](val).V
 	case 4:
 		h.NS = string(val)
 	case 5:
@@ -3782,10 +3757,6 @@ func (h *PeekMessageRequest) Missing(present uint64) string {
 		return "consumerGroup"
 	case present&(1<<1) == 0:
 		return "topic"
-	case present&(1<<2) == 0:
-		return "queueId"
-	case present&(1<<3) == 0:
-		return "maxMsgNums"
 	}
 	return ""
 }
@@ -4099,11 +4070,11 @@ func (h *NotificationRequest) SetAt(i int, key, val []byte) error {
 	case 1:
 		h.Topic = string(val)
 	case 2:
-		return setInt(&h.QueueID, key, val)
+		h.QueueID = intOrNone[int32](val).V
 	case 3:
-		return setInt(&h.PollTime, key, val)
+		h.PollTime = intOrNone[int64](val).V
 	case 4:
-		return setInt(&h.BornTime, key, val)
+		h.BornTime = intOrNone[int64](val).V
 	case 5:
 		h.Order = parseBool(val)
 	case 6:
@@ -4137,10 +4108,6 @@ func (h *NotificationRequest) Missing(present uint64) string {
 		return "consumerGroup"
 	case present&(1<<1) == 0:
 		return "topic"
-	case present&(1<<2) == 0:
-		return "queueId"
-	case present&(1<<3) == 0:
-		return "pollTime"
 	}
 	return ""
 }
@@ -4230,7 +4197,7 @@ func (h *PollingInfoRequest) SetAt(i int, key, val []byte) error {
 	case 1:
 		h.Topic = string(val)
 	case 2:
-		return setInt(&h.QueueID, key, val)
+		h.QueueID = intOrNone[int32](val).V
 	case 3:
 		h.NS = string(val)
 	case 4:
@@ -4252,8 +4219,6 @@ func (h *PollingInfoRequest) Missing(present uint64) string {
 		return "consumerGroup"
 	case present&(1<<1) == 0:
 		return "topic"
-	case present&(1<<2) == 0:
-		return "queueId"
 	}
 	return ""
 }
@@ -4364,19 +4329,19 @@ func (h *PullMessageRequest) SetAt(i int, key, val []byte) error {
 	case 6:
 		return setInt(&h.SysFlag, key, val)
 	case 7:
-		return setInt(&h.CommitOffset, key, val)
+		h.CommitOffset = intOrNone[int64](val).V
 	case 8:
-		return setInt(&h.SuspendTimeoutMillis, key, val)
+		h.SuspendTimeoutMillis = intOrNone[int64](val).V
 	case 9:
 		h.Subscription = aliasString(val)
 	case 10:
-		return setInt(&h.SubVersion, key, val)
+		h.SubVersion = intOrNone[int64](val).V
 	case 11:
 		h.ExpressionType = aliasString(val)
 	case 12:
-		return setOptInt(&h.MaxMsgBytes, key, val)
+		h.MaxMsgBytes = intOrNone[int32](val)
 	case 13:
-		return setOptInt(&h.RequestSource, key, val)
+		h.RequestSource = intOrNone[int32](val)
 	case 14:
 		h.ProxyFrowardClientID = aliasString(val)
 	case 15:
@@ -4662,9 +4627,9 @@ func (h *UpdateConsumerOffsetRequest) SetAt(i int, key, val []byte) error {
 	case 1:
 		h.Topic = aliasString(val)
 	case 2:
-		return setOptInt(&h.QueueID, key, val)
+		h.QueueID = intOrNone[int32](val)
 	case 3:
-		return setOptInt(&h.CommitOffset, key, val)
+		h.CommitOffset = intOrNone[int64](val)
 	case 4:
 		h.NS = aliasString(val)
 	case 5:
@@ -6113,7 +6078,7 @@ func (h *SendMessageRequest) SetAt(i int, key, val []byte) error {
 	case 2:
 		h.DefaultTopic = aliasString(val)
 	case 3:
-		return setInt(&h.DefaultTopicQueueNums, key, val)
+		h.DefaultTopicQueueNums = intOrNone[int32](val).V
 	case 4:
 		return setInt(&h.QueueID, key, val)
 	case 5:
@@ -6125,11 +6090,11 @@ func (h *SendMessageRequest) SetAt(i int, key, val []byte) error {
 	case 8:
 		h.Properties = aliasString(val)
 	case 9:
-		return setOptInt(&h.ReconsumeTimes, key, val)
+		h.ReconsumeTimes = intOrNone[int32](val)
 	case 10:
 		h.UnitMode = parseOptBool(val)
 	case 11:
-		return setOptInt(&h.MaxReconsumeTimes, key, val)
+		h.MaxReconsumeTimes = intOrNone[int32](val)
 	case 12:
 		h.Batch = parseOptBool(val)
 	case 13:
@@ -6253,7 +6218,7 @@ func (h *SendMessageRequestV2) SetAt(i int, key, val []byte) error {
 	case 2:
 		h.DefaultTopic = aliasString(val)
 	case 3:
-		return setInt(&h.DefaultTopicQueueNums, key, val)
+		h.DefaultTopicQueueNums = intOrNone[int32](val).V
 	case 4:
 		return setInt(&h.QueueID, key, val)
 	case 5:
@@ -6265,11 +6230,11 @@ func (h *SendMessageRequestV2) SetAt(i int, key, val []byte) error {
 	case 8:
 		h.Properties = aliasString(val)
 	case 9:
-		return setOptInt(&h.ReconsumeTimes, key, val)
+		h.ReconsumeTimes = intOrNone[int32](val)
 	case 10:
 		h.UnitMode = parseOptBool(val)
 	case 11:
-		return setOptInt(&h.MaxReconsumeTimes, key, val)
+		h.MaxReconsumeTimes = intOrNone[int32](val)
 	case 12:
 		h.Batch = parseOptBool(val)
 	case 13:
@@ -6477,7 +6442,7 @@ func (h *ConsumerSendMsgBackRequest) SetAt(i int, key, val []byte) error {
 	case 5:
 		h.UnitMode = parseBool(val)
 	case 6:
-		return setOptInt(&h.MaxReconsumeTimes, key, val)
+		h.MaxReconsumeTimes = intOrNone[int32](val)
 	case 7:
 		h.NS = string(val)
 	case 8:

@@ -2,7 +2,7 @@ package header
 
 // PopLiteMessageRequest is POP_LITE_MESSAGE.
 //
-//header:tolerate bornTime
+//header:needs clientId consumerGroup topic
 type PopLiteMessageRequest struct {
 	ClientID      string `h:"clientId,required"`
 	ConsumerGroup string `h:"consumerGroup,required"`

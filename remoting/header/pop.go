@@ -3,7 +3,7 @@ package header
 // PopMessageRequest is POP_MESSAGE.
 //
 //header:alias
-//header:tolerate bornTime
+//header:needs consumerGroup topic
 type PopMessageRequest struct {
 	ConsumerGroup string `h:"consumerGroup,required"`
 	Topic         string `h:"topic,required"`
@@ -32,6 +32,8 @@ type PopMessageResponse struct {
 }
 
 // PeekMessageRequest is PEEK_MESSAGE.
+//
+//header:needs consumerGroup topic
 type PeekMessageRequest struct {
 	ConsumerGroup string `h:"consumerGroup,required"`
 	Topic         string `h:"topic,required"`
@@ -75,7 +77,7 @@ type ChangeInvisibleTimeResponse struct {
 
 // NotificationRequest is NOTIFICATION: wait until there is something to pop.
 //
-//header:tolerate bornTime
+//header:needs consumerGroup topic
 type NotificationRequest struct {
 	ConsumerGroup string `h:"consumerGroup,required"`
 	Topic         string `h:"topic,required"`
@@ -99,6 +101,8 @@ type NotificationResponse struct {
 }
 
 // PollingInfoRequest is POLLING_INFO.
+//
+//header:needs consumerGroup topic
 type PollingInfoRequest struct {
 	ConsumerGroup string `h:"consumerGroup,required"`
 	Topic         string `h:"topic,required"`

@@ -5,7 +5,7 @@ import "strings"
 // PullMessageRequest is PULL_MESSAGE and LITE_PULL_MESSAGE.
 //
 //header:alias
-//header:tolerate commitOffset suspendTimeoutMillis subVersion
+//header:needs consumerGroup topic queueId queueOffset maxMsgNums sysFlag
 type PullMessageRequest struct {
 	ConsumerGroup        string     `h:"consumerGroup,required"`
 	Topic                string     `h:"topic,required"`
@@ -57,7 +57,7 @@ type QueryConsumerOffsetResponse struct {
 // instead of rewinding queue 0 to 0, hence Opt.
 //
 //header:alias
-//header:tolerate queueId commitOffset
+//header:needs consumerGroup topic
 type UpdateConsumerOffsetRequest struct {
 	ConsumerGroup string     `h:"consumerGroup,required"`
 	Topic         string     `h:"topic,required"`

@@ -48,6 +48,11 @@ func TestFieldsThatClientsOmitAreTolerated(t *testing.T) {
 		{"C++", code.UpdateAndCreateTopic, "topic defaultTopic readQueueNums writeQueueNums perm topicFilterType"},
 		{"Go", code.InvokeBrokerToResetOffset, "topic group timestamp"},
 		{"Lua", code.PopMessage, "consumerGroup topic queueId maxMsgNums invisibleTime pollTime initMode"},
+		{"least", code.PopMessage, "consumerGroup topic"},
+		{"least", code.PeekMessage, "consumerGroup topic"},
+		{"least", code.Notification, "consumerGroup topic"},
+		{"least", code.PollingInfo, "consumerGroup topic"},
+		{"least", code.UnregisterClient, "consumerGroup"},
 		{"Java 4.9", code.GetAllTopicConfig, ""},
 		{"Java 4.9", code.GetAllSubscriptionGroupConfig, ""},
 	} {
@@ -62,6 +67,23 @@ func TestMissingNamesEachField(t *testing.T) {
 	for i, want := range keys {
 		if got := missingKey(code.SearchOffsetByTimestamp, slices.Delete(slices.Clone(keys), i, i+1)); got != want {
 			t.Errorf("without %s: got %q", want, got)
+		}
+	}
+}
+
+func TestMalformedNumberCountsAsAbsentUnlessItIsNeeded(t *testing.T) {
+	for _, val := range []string{"", "16.0", "undefined", "2147483648"} {
+		h := SendMessageRequest{DefaultTopicQueueNums: 4, MaxReconsumeTimes: Some[int32](16)}
+		for _, key := range []string{"d", "maxReconsumeTimes"} {
+			if err := setField(&h, []byte(key), []byte(val)); err != nil {
+				t.Errorf("%s=%q: %v", key, val, err)
+			}
+		}
+		if h != (SendMessageRequest{}) {
+			t.Errorf("%q leaves %+v", val, h)
+		}
+		if setField(&h, []byte("queueId"), []byte(val)) == nil {
+			t.Errorf("a send takes the queue %q", val)
 		}
 	}
 }

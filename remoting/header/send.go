@@ -7,7 +7,7 @@ package header
 // The fields of RpcRequest stand here in full so that the type converts to SendMessageRequestV2 and back.
 //
 //header:alias
-//header:tolerate producerGroup defaultTopic defaultTopicQueueNums
+//header:needs topic queueId sysFlag bornTimestamp flag
 type SendMessageRequest struct {
 	ProducerGroup         string     `h:"producerGroup,required,alias=a"`
 	Topic                 string     `h:"topic,required,alias=b"`
@@ -33,7 +33,7 @@ type SendMessageRequest struct {
 // SEND_REPLY_MESSAGE_V2. The two types convert into each other: SendMessageRequestV2(h).
 //
 //header:alias
-//header:tolerate a c d
+//header:needs b e f g h
 type SendMessageRequestV2 struct {
 	ProducerGroup         string     `h:"a,required,alias=producerGroup"`
 	Topic                 string     `h:"b,required,alias=topic"`
@@ -75,6 +75,8 @@ type SendContext struct {
 }
 
 // ConsumerSendMsgBackRequest is CONSUMER_SEND_MSG_BACK: put a message that was not consumed into the retry topic.
+//
+//header:needs offset group delayLevel
 type ConsumerSendMsgBackRequest struct {
 	Offset            int64      `h:"offset,required"` // in the commit log
 	Group             string     `h:"group,required"`
@@ -88,7 +90,7 @@ type ConsumerSendMsgBackRequest struct {
 
 // EndTransactionRequest is END_TRANSACTION.
 //
-//header:tolerate msgId
+//header:needs producerGroup tranStateTableOffset commitLogOffset commitOrRollback
 type EndTransactionRequest struct {
 	Topic                string `h:"topic"`
 	ProducerGroup        string `h:"producerGroup,required"`

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -32,7 +34,10 @@ func (s *Service) Reply(
 		return brokerapi.ErrNotMaster
 	}
 	topic, err := s.resolveTopic(&call, req)
-	if err != nil {
+	if term == nil && errors.Is(err, brokerapi.ErrWouldCreate) {
+		// A replica stores no reply, so it needs no topic. The master cannot reach the requester.
+		topic = &body.TopicConfig{TopicName: strings.Clone(req.Topic)}
+	} else if err != nil {
 		return err
 	}
 	queueID := chooseQueue(req, topic)

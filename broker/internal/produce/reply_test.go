@@ -77,6 +77,14 @@ func TestReplyThatIsNotStoredStillSucceeds(t *testing.T) {
 	}
 }
 
+func TestReplicaPushesAReplyWhoseTopicDoesNotExist(t *testing.T) {
+	f := newFixture(t)
+	s := f.requester()
+	f.Demote()
+	check.NoError(t, f.Reply(brokerapi.Call{}, single(addressed, to("new", 0)), new(outcome)))
+	check.Equal(t, "pushes", len(s.Events()), 1)
+}
+
 func TestReplyThatDoesNotArriveFails(t *testing.T) {
 	f := newFixture(t)
 	s := f.requester()

@@ -181,7 +181,8 @@ func hasID(v *message.View, id string) bool {
 	if key == nil {
 		return false
 	}
-	return string(key) == id || string(props.Lookup(message.PropOriginMessageID)) == id
+	firstID := props.Lookup(message.PropOriginMessageID)
+	return strings.EqualFold(string(key), id) || strings.EqualFold(string(firstID), id)
 }
 
 func offsetID(v *message.View) string {

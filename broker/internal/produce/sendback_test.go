@@ -136,7 +136,7 @@ func TestSendBackVerifiesTheMessage(t *testing.T) {
 	phy, id := f.consumed(0, "UNIQ_KEY=k ORIGIN_MESSAGE_ID=first")
 	keyless, _ := f.consumed(0, "ORIGIN_MESSAGE_ID=first")
 	ofProducer := string(message.AppendID(nil, peer, phy)) // NewLife.RocketMQ makes this one.
-	for _, given := range []string{"", id, strings.ToLower(id), ofProducer, "k", "first"} {
+	for _, given := range []string{"", id, strings.ToLower(id), ofProducer, "k", "K", "first", "FIRST"} {
 		check.Equal(t, "copied by "+given, f.sendBack(backRequest{Group: "G", Offset: phy, MsgID: given}) != nil, true)
 	}
 	for req, want := range map[backRequest]string{

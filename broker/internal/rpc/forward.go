@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -51,6 +52,8 @@ type Forwarder struct {
 	Config     func() *conf.Broker
 	// Joining reports whether the local log is still behind the snapshot installed with it.
 	Joining func() bool
+	// Level returns the format level of the store.
+	Level func() format.Level
 	// ServedBeforeCommit is that of offset.Service.
 	ServedBeforeCommit func(offset.Key) []offset.Served
 

@@ -52,7 +52,7 @@ type Guard struct {
 // master must meet the rules that were applied meanwhile. A request that is going to wait is also
 // checked on arrival, so that strangers cannot fill a lane.
 func (g *Guard) protect(row route, lane *remoting.Lane, f *Forwarder) remoting.Route {
-	serve := f.place(row.placement, func(r *remoting.Request) error { return g.serve(r, &row, f) })
+	serve := f.placeRow(&row, func(r *remoting.Request) error { return g.serve(r, &row, f) })
 	return remoting.Route{Code: row.code, Serve: func(r *remoting.Request) error {
 		if r.OnLane() {
 			return serve(r)

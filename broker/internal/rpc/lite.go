@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/kinds/lite"
@@ -98,6 +99,13 @@ func (x *LiteHandlers) Subscribe(r *remoting.Request, req *body.LiteSubscription
 	}
 	if len(req.SubscriptionSet) == 0 {
 		return code.New(code.IllegalOperation, "LiteSubscriptionCtlRequestBody is empty.")
+	}
+	for i := range req.SubscriptionSet { // Java reads the names of an enum in any case.
+		change := &req.SubscriptionSet[i]
+		change.Action = strings.ToUpper(change.Action)
+		if change.OffsetOption != nil {
+			change.OffsetOption.Type = strings.ToUpper(change.OffsetOption.Type)
+		}
 	}
 	ticket := r.Park()
 	return x.finishLite(r, x.Lite, x.Lite.Subscribe(x.Call(r), req.SubscriptionSet, func(err error) {

@@ -93,7 +93,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 		if r.audited {
 			r.serve = s.Guard.auditUnguarded(r)
 		}
-		serve := s.Forwarder.place(r.placement, r.serve)
+		serve := s.Forwarder.placeRow(&r, r.serve)
 		if quick := serve; r.lane == parsed {
 			serve = func(r *remoting.Request) error {
 				if hasLargeBody(r) && !r.OnLane() {

@@ -18,7 +18,7 @@ const maxBatchAcks = 1 << 14
 
 // Ack serves ACK_MESSAGE.
 func (x *PopHandlers) Ack(r *remoting.Request, h *header.AckMessageRequest) error {
-	handle, err := receipt.Parse(h.ExtraInfo)
+	handle, err := receipt.ParseLease(h.ExtraInfo)
 	if err != nil {
 		return code.New(code.SystemError, "%v", err)
 	}
@@ -93,7 +93,7 @@ func (a *ackReply) Done(result *brokerapi.AckResult, err error) {
 
 // ChangeInvisible serves CHANGE_MESSAGE_INVISIBLETIME.
 func (x *PopHandlers) ChangeInvisible(r *remoting.Request, h *header.ChangeInvisibleTimeRequest) error {
-	handle, err := receipt.Parse(h.ExtraInfo)
+	handle, err := receipt.ParseLease(h.ExtraInfo)
 	if err != nil {
 		return code.New(code.SystemError, "%v", err)
 	}

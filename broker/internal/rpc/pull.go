@@ -3,6 +3,7 @@ package rpc
 import (
 	"errors"
 	"hash/maphash"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -84,7 +85,9 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 	// The first attempt of a repeated read has committed. A postponed commit could undo a newer one.
 	commit := h.SysFlag&rocketmq.PullCommit != 0 && !repeated && !r.In(x.Lanes.Deferred)
 	if commit && h.CommitOffset == 0 {
-		if _, ok := r.Ext("commitOffset"); !ok {
+		// An offset that is absent or malformed must not rewind the queue.
+		text, _ := r.Ext("commitOffset")
+		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
 			return brokerapi.MissingField("commitOffset")
 		}
 	}

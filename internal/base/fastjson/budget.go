@@ -43,7 +43,7 @@ func (b *Budget) Charge(bytes int) error {
 }
 
 // Unmarshal is like the function Unmarshal, but takes the memory from b.
-func (b *Budget) Unmarshal(data []byte, v any) error { return b.decode(data, v, nil) }
+func (b *Budget) Unmarshal(data []byte, v any) error { return b.decode(data, v, manner{isLoose: true}) }
 
 const (
 	// mapBytes is the memory of an empty map. Its first entry allocates groupSlots slots.

@@ -1,6 +1,7 @@
 package fastjson
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,29 +29,44 @@ const (
 // where the text allows; a fraction given for an integer is cut off. Into an any it decodes nil, bool, int64 (float64 when
 // it has a fraction or does not fit), string, []any and map[string]any.
 //
+// The name of a member may be spelled loosely, as Spells describes. Such a member counts only if
+// its object has not given that field before, so it never replaces one that is spelled exactly.
+// A list of one element may lack its brackets.
+//
 // An empty document is an error, and so is one that would take more memory than Bound. Errors of
 // syntax, type and size are *Error; v must be a non-nil pointer.
 func Unmarshal(data []byte, v any) error {
 	return NewBudget(int64(Bound(len(data)))).Unmarshal(data, v)
 }
 
-// UnmarshalTrusted is Unmarshal for a file or a server's reply, which can list all that a cluster
-// has. Its memory is bounded only by a multiple of its length.
+// UnmarshalExact is Unmarshal, but skips loosely spelled members, and needs the brackets of lists.
+func UnmarshalExact(data []byte, v any) error {
+	return NewBudget(int64(Bound(len(data)))).decode(data, v, manner{})
+}
+
+// UnmarshalTrusted is UnmarshalExact for a file or a server's reply, which can list all that a
+// cluster has. Its memory is bounded only by a multiple of its length.
 func UnmarshalTrusted(data []byte, v any) error { return UnmarshalNoting(data, v, nil) }
 
 // UnmarshalNoting is UnmarshalTrusted, but calls unknown for each member that it skips, with the names
 // that the member's object knows.
 func UnmarshalNoting(data []byte, v any, unknown func(name string, known []string)) error {
-	return NewBudget(trustedGrowth*int64(len(data))+slack).decode(data, v, unknown)
+	return NewBudget(trustedGrowth*int64(len(data))+slack).decode(data, v, manner{unknown: unknown})
 }
 
-func (b *Budget) decode(data []byte, v any, unknown func(name string, known []string)) error {
+// manner holds what Unmarshal and its variants differ in.
+type manner struct {
+	isLoose bool
+	unknown func(name string, known []string) // It may be nil.
+}
+
+func (b *Budget) decode(data []byte, v any, m manner) error {
 	target := reflect.ValueOf(v)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
 		return fmt.Errorf("json: cannot decode into %T: a bug in the calling code, which must pass a non-nil pointer",
 			v)
 	}
-	d := decoder{scanner: scanner{data: data}, unknown: unknown, limits: &limits{
+	d := decoder{scanner: scanner{data: data}, manner: m, limits: &limits{
 		memory:    b,
 		refWork:   refWorkPerByte*len(data) + refWorkSlack,
 		countWork: countWorkPerByte * (len(data) + refWorkSlack),
@@ -74,9 +90,9 @@ type limits struct {
 type decoder struct {
 	scanner
 	*limits
+	manner
 	depth       int
 	inReference bool
-	unknown     func(name string, known []string) // It may be nil.
 }
 
 // value decodes the value at the cursor into v, which is addressable.
@@ -110,6 +126,9 @@ func (d *decoder) value(v reflect.Value) error {
 	case reflect.Struct, reflect.Map:
 		return d.container(v, '{')
 	case reflect.Slice:
+		if d.isLoose && c != '[' {
+			return d.loneElement(v)
+		}
 		return d.container(v, '[')
 	default:
 		return d.scalar(v)
@@ -209,18 +228,24 @@ func (d *decoder) object(v reflect.Value) error {
 	if p.defaulter {
 		v.Addr().Interface().(Defaulter).SetDefaults()
 	}
+	given := make([]bool, len(p.fields))
 	return d.items('}', func() error {
 		key, err := d.key()
 		if err != nil {
 			return err
 		}
 		f, known := p.byName[key]
+		if !known && d.isLoose {
+			f, known = p.spelledAs(key)
+			known = known && !given[f.number]
+		}
 		if !known {
 			if d.unknown != nil {
 				d.unknown(key, slices.Collect(maps.Keys(p.byName)))
 			}
 			return d.skip()
 		}
+		given[f.number] = true
 		return d.value(v.FieldByIndex(f.index))
 	})
 }
@@ -285,6 +310,37 @@ func (d *decoder) list(v reflect.Value) error {
 		v.SetLen(n + 1)
 		return d.value(v.Index(n))
 	})
+}
+
+// loneElement decodes a value that stands in place of a list as the list's only element. The empty
+// string stands for null, and the empty object for an empty list, as Lua's encoders write that.
+func (d *decoder) loneElement(v reflect.Value) error {
+	if rest := d.data[d.pos:]; bytes.HasPrefix(rest, []byte(`""`)) || bytes.HasPrefix(rest, []byte(`''`)) {
+		return d.container(v, '[')
+	}
+	v.Set(reflect.MakeSlice(v.Type(), 0, 0))
+	if d.skipEmptyObject() {
+		return nil
+	}
+	if err := d.grow(v); err != nil {
+		return err
+	}
+	v.SetLen(1)
+	return d.value(v.Index(0))
+}
+
+// skipEmptyObject moves behind an object without members, and reports whether there is one.
+func (d *decoder) skipEmptyObject() bool {
+	ahead := d.scanner
+	if ahead.peek() != '{' {
+		return false
+	}
+	ahead.pos++
+	if ahead.peek() != '}' {
+		return false
+	}
+	d.pos = ahead.pos + 1
+	return true
 }
 
 // grow makes room in a full list for the element at the cursor. A long list gets room for all that
@@ -408,9 +464,9 @@ func setScalar(v reflect.Value, text string) error {
 	switch v.Kind() {
 	case reflect.Bool:
 		switch strings.ToLower(text) {
-		case "true", "1":
+		case "true", "1", "t", "y":
 			v.SetBool(true)
-		case "false", "0", "", "null":
+		case "false", "0", "f", "n", "", "null":
 			v.SetBool(false)
 		default:
 			return fmt.Errorf("%.40q is no boolean", text)

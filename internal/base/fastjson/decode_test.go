@@ -63,6 +63,15 @@ func (u *upper) UnmarshalFastJSON(raw []byte) error {
 	return nil
 }
 
+func TestOnlyRequestsAreSpelledLoosely(t *testing.T) {
+	for _, unmarshal := range []func([]byte, any) error{UnmarshalExact, UnmarshalTrusted} {
+		var got sample
+		if err := unmarshal([]byte(`{"Text":"x","int":1}`), &got); err != nil || got.Text != "" || got.Int != 1 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	}
+}
+
 func TestUnmarshal(t *testing.T) {
 	long := strings.Repeat("[", 5000) + strings.Repeat("]", 5000)
 	for _, test := range []struct {
@@ -76,7 +85,16 @@ func TestUnmarshal(t *testing.T) {
 		{"commas to spare", `{,"int":1,,"names":[,"a",,"b",],}`, sample{Int: 1, Names: []string{"a", "b"}}},
 		{"comments", "/*a*/{/**/\"int\"/*b*/:1// c\n,//d\n\"long\":2}/*e", sample{Int: 1, Long: 2}},
 		{"last of duplicates", `{"int":1,"int":2,"names":["a"],"names":["b"]}`, sample{Int: 2, Names: []string{"b"}}},
-		{"case matters", `{"INT":1,"Text":"x"}`, sample{}},
+		{"any case", `{"INT":1,"Text":"x"}`, sample{Int: 1, Text: "x"}},
+		{"underscores and hyphens", `{"by_id":{0:"a"},"-in-t":1}`, sample{ByID: map[int64]string{0: "a"}, Int: 1}},
+		{"is before a boolean", `{"isFlag":true,"isInt":1}`, sample{Flag: true}},
+		{"exact name first", `{"text":"x","Text":"y"}`, sample{Text: "x"}},
+		{"exact name last", `{"Names":["a","b"],"names":["c"]}`, sample{Names: []string{"c"}}},
+		{"first of loose names", `{"Text":"x","TEXT":"y"}`, sample{Text: "x"}},
+		{"lone elements", `{"names":"a","list":{"queueId":1}}`, sample{Names: []string{"a"}, List: []queue{{ID: 1}}}},
+		{"empty object for a list", `{"names":{ },"int":1}`, sample{Names: []string{}, Int: 1}},
+		{"boolean as a letter", `{"flag":"Y"}`, sample{Flag: true}},
+		{"other names", `{"tex":"x","texts_":{},"text ":"y","_":"z"}`, sample{Texts: map[string]string{}}},
 		{"embedded struct", `{"inner":"x"}`, sample{base: base{"x"}}},
 		{"alias", `{"longName":"x"}`, sample{Short: "x"}},
 		{"name", `{"s":"x"}`, sample{Short: "x"}},
@@ -157,7 +175,7 @@ func TestUnmarshalRefuses(t *testing.T) {
 		{"no boolean", `{"flag":"maybe"}`, "no boolean"},
 		{"object for number", `{"int":{}}`, "want int32"},
 		{"array for map", `{"byText":[]}`, "unexpected '['"},
-		{"text for list", `{"list":"abc"}`, "want '['"},
+		{"text for list", `{"list":"abc"}`, "want '{'"},
 		{"integer key", `{"byId":{"x":"a"}}`, "offset 9: key: \"x\" is no number"},
 		{"object key broken", `{"byQueue":{"{x":1}}`, "key:"},
 		{"object key of a wrong kind", `{"byQueue":{[1]:1}}`, "key:"},

@@ -46,6 +46,8 @@ type field struct {
 	name      string
 	alias     string
 	index     []int
+	number    int // its place in plan.fields
+	isBool    bool
 	omitEmpty bool
 	nonNil    bool
 }
@@ -79,7 +81,9 @@ func newPlan(t reflect.Type) *plan {
 	p.fields = appendFields(nil, t, nil)
 	slices.SortFunc(p.fields, func(a, b field) int { return cmp.Compare(a.name, b.name) })
 	p.byName = make(map[string]field, len(p.fields))
-	for _, f := range p.fields {
+	for i := range p.fields {
+		p.fields[i].number = i
+		f := p.fields[i]
 		if _, taken := p.byName[f.name]; taken {
 			panic(fmt.Sprintf("fastjson: %v has two fields named %q", t, f.name))
 		}
@@ -105,7 +109,7 @@ func appendFields(fields []field, t reflect.Type, prefix []int) []field {
 			continue
 		}
 		name, options, _ := strings.Cut(tag, ",")
-		f := field{name: name, index: index}
+		f := field{name: name, index: index, isBool: isBool(sf.Type)}
 		for option := range strings.SplitSeq(options, ",") {
 			switch key, value, _ := strings.Cut(option, "="); key {
 			case "":

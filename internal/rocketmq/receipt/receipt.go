@@ -81,7 +81,15 @@ func (h Handle) String() string {
 }
 
 // Parse reads a handle and ignores fields after the eighth. BrokerName aliases text.
-func Parse(text string) (Handle, error) {
+func Parse(text string) (Handle, error) { return parse(text, allFields) }
+
+// ParseLease is Parse for a request that names its queue and offset beside the handle. Only the
+// fields up to ReviveQueue must be there, and the others must not be used.
+func ParseLease(text string) (Handle, error) { return parse(text, leaseFields) }
+
+const leaseFields, allFields = 4, 8
+
+func parse(text string, needed int) (Handle, error) {
 	p := parser{rest: text}
 	h := Handle{
 		StartOffset: p.number(math.MinInt64, math.MaxInt64),
@@ -96,7 +104,7 @@ func Parse(text string) (Handle, error) {
 	if p.rest != "" {
 		h.Offset = p.number(math.MinInt64, math.MaxInt64)
 	}
-	if p.firstBad > 0 {
+	if p.firstBad > 0 && p.firstBad <= needed {
 		return Handle{}, fmt.Errorf("field %d of the receipt handle %.200q is missing or malformed", p.firstBad, text)
 	}
 	return h, nil

@@ -168,7 +168,7 @@ func TestRepeatedSendIsMarked(t *testing.T) {
 func TestRefusedRequests(t *testing.T) {
 	run(t, nil, func(c *tester) {
 		c.expect(code.RequestCodeNotSupported, code.UpdateAndCreateTopic, onA, "")
-		for _, suffix := range []string{"", "User", "Deadline", "Epoch", "Detour"} {
+		for _, suffix := range []string{"", "User", "Deadline", "Epoch", "Detour", "Spelling"} {
 			c.expect(code.NoPermission, ping, fake.Fields{"bname": "a", "castorHop" + suffix: ""}, "")
 		}
 		c.expect(code.ServiceNotAvailable, ping, fake.Fields{"bname": "gone"}, "")
@@ -183,6 +183,17 @@ func TestRefusedRequests(t *testing.T) {
 		c.expect(code.Success, ping, fake.Fields{"bname": "a", "k": "value"}, "123")
 		c.relay.Requests.Release(limits.Owner{Addr: netip.MustParseAddr(fake.ClientHost)}, taken)
 		c.A.Count(ping, 1)
+	})
+}
+
+func TestLooselySpelledBodyIsJudgedAndMarked(t *testing.T) {
+	run(t, fake.Guarded(nil), func(c *tester) {
+		c.SetUsers("inner", "user Sub Topic:t Group:g")
+		c.Pass(time.Second) // The proxy reads the users.
+		user := c.as("user")
+		user.expect(code.NoPermission, code.LockBatchMQ, onA, `{"consumerGroup":"g","MqSet":[{"Topic":"other"}]}`)
+		user.expect(code.Success, code.LockBatchMQ, onA, `{"consumerGroup":"g","MqSet":[{"Topic":"t"}]}`)
+		c.A.One(code.LockBatchMQ, "castorHopSpelling=true")
 	})
 }
 

@@ -72,6 +72,7 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, e
 	} else if !access.Authorizes() {
 		marked.origin = req.Caller.Addr.Addr().String()
 	}
+	marked.hasReadBody = len(req.Body) > 0 && auth.NeedsOf(req.Code).More != nil
 	return req.Doubt.Mark(marked), req.Body, nil
 }
 
@@ -174,6 +175,8 @@ type forwardedHeader struct {
 	user  string          // It is the client's user if another one has signed, and otherwise empty.
 	// origin is the client's IP address if the proxy is no member and enforces no rules, and otherwise empty.
 	origin string
+	// hasReadBody is set if the body names resources. See auth.Needs.CheckSpelling.
+	hasReadBody bool
 }
 
 // AppendFields implements header.Appender.
@@ -186,6 +189,9 @@ func (f forwardedHeader) AppendFields(w *header.Writer) {
 	}
 	if f.origin != "" {
 		w.String(rocketmq.HopOriginField, f.origin)
+	}
+	if f.hasReadBody {
+		w.Bool(rocketmq.SpellingField, true)
 	}
 	if f.user != "" {
 		w.String(rocketmq.UserField, f.user)

@@ -84,6 +84,10 @@ func writeSet(b *bytes.Buffer, h headerDecl, f fieldDecl) {
 		fmt.Fprintf(b, "\t\th.%s = parseBool(val)\n", f.name)
 	case f.typ == "bool?":
 		fmt.Fprintf(b, "\t\th.%s = parseOptBool(val)\n", f.name)
+	case f.lenient && strings.HasSuffix(f.typ, "?"):
+		fmt.Fprintf(b, "\t\th.%s = intOrNone[%s](val)\n", f.name, strings.TrimSuffix(f.typ, "?"))
+	case f.lenient:
+		fmt.Fprintf(b, "\t\th.%s = intOrNone[%s](val).V\n", f.name, f.typ)
 	case strings.HasSuffix(f.typ, "?"):
 		fmt.Fprintf(b, "\t\treturn setOptInt(&h.%s, key, val)\n", f.name)
 	default:

@@ -21,6 +21,9 @@ const aliasDirective = "//header:alias"
 // tolerateDirective on a struct lists the required keys that a request may omit.
 const tolerateDirective = "//header:tolerate "
 
+// needsDirective on a struct lists the only keys that must be there and must parse.
+const needsDirective = "//header:needs "
+
 // maxFields is the width of the bit set that Checker.Missing takes.
 const maxFields = 64
 
@@ -38,7 +41,8 @@ type fieldDecl struct {
 	typ       string
 	keys      []string
 	required  bool
-	tolerated bool
+	tolerated bool // A request may lack it.
+	lenient   bool // A value that does not parse counts as none.
 }
 
 // structDecl is a struct as found in the source.
@@ -47,6 +51,7 @@ type structDecl struct {
 	alias     bool
 	typ       *ast.StructType
 	tolerated []string
+	needed    []string
 }
 
 type declarations struct {
@@ -99,7 +104,10 @@ func (d *declarations) add(name string, src []byte) error {
 				doc = gen.Doc
 			}
 			d.order = append(d.order, ts.Name.Name)
-			d.byName[ts.Name.Name] = structDecl{ts.Name.Name, hasDirective(doc), st, toleratedKeys(doc)}
+			d.byName[ts.Name.Name] = structDecl{
+				name: ts.Name.Name, alias: hasDirective(doc), typ: st,
+				tolerated: listedKeys(doc, tolerateDirective), needed: listedKeys(doc, needsDirective),
+			}
 		}
 	}
 	return nil
@@ -117,12 +125,12 @@ func hasDirective(doc *ast.CommentGroup) bool {
 	return false
 }
 
-func toleratedKeys(doc *ast.CommentGroup) (keys []string) {
+func listedKeys(doc *ast.CommentGroup, directive string) (keys []string) {
 	if doc == nil {
 		return nil
 	}
 	for _, c := range doc.List {
-		if list, ok := strings.CutPrefix(c.Text, tolerateDirective); ok {
+		if list, ok := strings.CutPrefix(c.Text, directive); ok {
 			keys = append(keys, strings.Fields(list)...)
 		}
 	}
@@ -147,16 +155,27 @@ func (d *declarations) headers() ([]headerDecl, error) {
 		if len(fields) > maxFields {
 			return nil, fmt.Errorf("struct %s: more than %d fields", name, maxFields)
 		}
-		for _, key := range s.tolerated {
-			i := slices.IndexFunc(fields, func(f fieldDecl) bool { return f.required && f.keys[0] == key })
-			if i < 0 {
-				return nil, fmt.Errorf("struct %s: tolerated key %q is not a required field", name, key)
-			}
-			fields[i].tolerated = true
+		if err := s.applyDirectives(fields); err != nil {
+			return nil, err
 		}
 		hs = append(hs, headerDecl{name, s.alias, fields})
 	}
 	return hs, nil
+}
+
+// applyDirectives marks the fields that a request can go without.
+func (s structDecl) applyDirectives(fields []fieldDecl) error {
+	for _, key := range slices.Concat(s.tolerated, s.needed) {
+		if !slices.ContainsFunc(fields, func(f fieldDecl) bool { return f.required && f.keys[0] == key }) {
+			return fmt.Errorf("struct %s: the key %q of a directive is not a required field", s.name, key)
+		}
+	}
+	for i := range fields {
+		f := &fields[i]
+		f.lenient = s.needed != nil && !slices.Contains(s.needed, f.keys[0])
+		f.tolerated = f.lenient || slices.Contains(s.tolerated, f.keys[0])
+	}
+	return nil
 }
 
 // isHeader reports whether a struct has an h tag or embeds a header.

@@ -3,6 +3,7 @@ package txn
 import (
 	"cmp"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -234,7 +235,7 @@ func (s *Service) validate(x *transaction, req *brokerapi.EndTransactionRequest)
 		return code.New(code.SystemError, "The producer group wrong")
 	case req.QueueOffset != queueOffset:
 		return code.New(code.SystemError, "The transaction state table offset wrong")
-	case req.UniqueKey != "" && x.key != "" && req.UniqueKey != x.key:
+	case req.UniqueKey != "" && x.key != "" && !strings.EqualFold(req.UniqueKey, x.key):
 		return errNotFound
 	}
 	return s.deps.HA.CheckSend()

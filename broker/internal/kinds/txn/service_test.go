@@ -317,6 +317,12 @@ func TestEndRefusals(t *testing.T) {
 		check.NoError(t, errors.Join(f.end(a), f.end(keyless), f.end(grpc)))
 		f.expect("a b c", 0, 0)
 	})
+	scenario(t, "none for a key in another case", func(t *testing.T, f *fixture) {
+		a := f.begin("a")
+		a.UniqueKey = "A"
+		check.NoError(t, f.end(a))
+		f.expect("a", 0, 0)
+	})
 	scenario(t, "disk read without leave to block", func(t *testing.T, f *fixture) {
 		end := func(d *decision) error {
 			return f.service.EndTransaction(brokerapi.Call{}, d, new(brokertest.Outcome[struct{}]))
