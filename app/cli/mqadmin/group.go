@@ -86,7 +86,7 @@ func updateSubGroup(t *tool) error {
 	if t.opts.has("p") {
 		var written writtenPolicy
 		text := []byte(t.opts.text("p"))
-		err := cmp.Or(t.decodeFile("option -p", text, &fresh.GroupRetryPolicy), fastjson.Unmarshal(text, &written))
+		err := cmp.Or(t.decodeFile("option -p", text, &fresh.GroupRetryPolicy), fastjson.UnmarshalExact(text, &written))
 		if err = cmp.Or(err, checkPolicy(fresh.GroupName, written)); err != nil {
 			return err
 		}
