@@ -82,8 +82,8 @@ def dead_letters(till: Till, b: Browser) -> None:
     b.press("Resend those to do")
     b.expect("Resend 4 dead letters of till")
     till.java("send", "a-late")
-    count = [str(CASTOR), "deadletter", "list", "till", "-n", till.cluster.namesrv.address]
-    wait("the late letter", lambda: b"a-late" in subprocess.run(count, capture_output=True, check=False).stdout)
+    export = [str(CASTOR), "deadletter", "export", "till", "-n", till.cluster.namesrv.address]
+    wait("the late letter", lambda: b"a-late" in subprocess.run(export, capture_output=True, check=False).stdout)
     till.java("broken", "false")
     till.cluster.master_of("b").end()  # The answer comes before the election has ended.
     b.press("Resend")
