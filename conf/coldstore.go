@@ -10,6 +10,9 @@ type ColdStore struct {
 	// Existing folder or s3://bucket/prefix to which full log segments are copied. All replicas of
 	// a broker group must reach the same one. Empty: no cold storage.
 	ColdStorePath string `conf:"coldStorePath" apply:"deny" scope:"process"`
+	// Only read cold storage, as a copy of another cluster does. Nothing is uploaded or deleted
+	// there, so newer segments stay on the local disks.
+	ColdStoreReadOnly bool `conf:"coldStoreReadOnly" default:"false" apply:"deny" scope:"process"`
 	// Age at which a segment in cold storage expires. -1 is unlimited, and 0 is refused. In a
 	// broker group, only updateBrokerConfig can lower it.
 	ColdStoreReservedTime int32 `conf:"coldStoreReservedTime" default:"720" min:"-1" unit:"h" apply:"hot" scope:"group" harm:"lower,deletes"`

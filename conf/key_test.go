@@ -48,7 +48,7 @@ func TestDeclarationsAreSound(t *testing.T) {
 				}
 			}
 			fixed := strings.Contains(strings.ToLower(k.Name), "path") || k.Group == "Auth" ||
-				strings.HasPrefix(k.Name, "objectStore") || // These decide where messages go.
+				strings.HasPrefix(k.Name, "objectStore") || k.Name == "coldStoreReadOnly" || // These place messages.
 				slices.Contains([]string{"clusterSecretFile", "clusterAuthMode", "trustedProxyAddresses"}, k.Name)
 			if fixed != (k.Apply == Deny) && k.Name != "rocketmqHome" && k.Name != "configBlackList" {
 				t.Errorf("%s: apply %q", name, k.Apply)

@@ -89,6 +89,8 @@ func (a *Archiver) Step(ctx context.Context, p Policy) error {
 		return errNotConfigured
 	case a.Objects == nil:
 		return nil
+	case objstore.IsReadOnly(a.Objects): // Their owner deletes the objects at about the same time.
+		return a.expire(p)
 	case p.Retire:
 		return a.deleteGarbage(ctx)
 	case !c.Active || a.Log.Oldest() > c.End:

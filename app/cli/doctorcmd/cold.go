@@ -37,6 +37,10 @@ func examineColdStore(ctx context.Context, c *conf.Broker, cfg *cold.Config, d *
 		return []string{status.ColdCheckFault(adminext.ColdWarning, warning.Error()).Text}
 	}
 	d.ColdStore = fmt.Sprint(objects)
+	if c.ColdStoreReadOnly {
+		d.printf("cold       %s can be read\n", d.ColdStore)
+		return nil
+	}
 	d.printf("cold       %s can be written, read and deleted\n", d.ColdStore)
 	return nil
 }

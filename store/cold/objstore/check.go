@@ -19,15 +19,19 @@ const checkContent = "Castor checks its access with this object. It can be delet
 
 // Check writes, reads, lists and deletes a small object under dir, which is empty or ends with a
 // slash. Checks that may overlap need different ids, and a check removes what an interrupted one
-// with the same id has left. A warning is a fault that does not keep the store from working yet.
+// with the same id has left. It only reads a store of ReadOnly.
+// A warning is a fault that does not keep the store from working yet.
 func Check(ctx context.Context, s Store, dir, id string) (warning, err error) {
+	if IsReadOnly(s) {
+		return nil, checkReading(ctx, s, dir+checkName+id)
+	}
 	if d, ok := s.(folder); ok {
 		dir = d.existingPart(dir)
 	}
 	key := dir + checkName + id
 	// A read finds most faults soonest. The deletion comes before the write, so that nothing is
 	// written that cannot be removed.
-	if _, err := readAll(ctx, s, key, 0); err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrArchived) {
+	if err := checkReading(ctx, s, key); err != nil {
 		return nil, err
 	}
 	if err := s.Delete(ctx, key); err != nil {
@@ -57,6 +61,15 @@ func Check(ctx context.Context, s Store, dir, id string) (warning, err error) {
 		return fmt.Errorf("the parts of interrupted uploads cannot be removed: %w", err), nil
 	}
 	return nil, nil
+}
+
+// checkReading asks for an object that need not exist.
+func checkReading(ctx context.Context, s Store, key string) error {
+	_, err := readAll(ctx, s, key, 0)
+	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrArchived) {
+		return nil
+	}
+	return err
 }
 
 // checkParts writes the object again as segments are written, for which a bucket may want other rights.

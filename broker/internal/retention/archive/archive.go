@@ -36,7 +36,7 @@ const (
 func StoreConfig(c *conf.Broker) *cold.Config {
 	cfg := &cold.Config{
 		// A Java master never activates the catalog, so its followers must not wait for that.
-		Expected:    c.ColdStorePath != "" && !c.ColdStoreDeleteAll && !c.EnableJavaReplication,
+		Expected:    c.ColdStorePath != "" && !c.ColdStoreDeleteAll && !c.EnableJavaReplication && !c.ColdStoreReadOnly,
 		CacheBytes:  c.ColdStoreCacheSize,
 		ReadTimeout: time.Duration(c.ColdStoreReadTimeout) * time.Millisecond,
 
@@ -44,7 +44,13 @@ func StoreConfig(c *conf.Broker) *cold.Config {
 		BytesPerSecond: c.ColdStoreUploadBytesPerSecond, ScrubBytesPerSecond: c.ColdStoreScrubBytesPerSecond,
 	}
 	if c.ColdStorePath != "" {
-		cfg.Open = func() (objstore.Store, error) { return objstore.Open(objectStoreConfig(&c.ColdStore)) }
+		cfg.Open = func() (objstore.Store, error) {
+			objects, err := objstore.Open(objectStoreConfig(&c.ColdStore))
+			if err == nil && c.ColdStoreReadOnly {
+				objects = objstore.ReadOnly(objects)
+			}
+			return objects, err
+		}
 	}
 	return cfg
 }

@@ -99,6 +99,7 @@ func (c *Checker) record(checks int, warning, err error) {
 		c.Log.Warn("cold storage works, but its credentials cannot be renewed or interrupted uploads cannot be "+
 			"removed; it may fail later or waste space", zap.Error(warning))
 	case err != nil: // The failure has been logged.
+	case objstore.IsReadOnly(c.Objects): // It was only read.
 	case c.err != nil || c.checks == 0:
 		c.Log.Info("cold storage can be written, read and deleted", zap.Stringer("location", c.Objects))
 	}
