@@ -43,7 +43,7 @@ func restoredStore(t *testing.T, from *testBroker, meanwhile func()) string {
 			t.Errorf("a broker on a partly restored store: %v", err)
 		}
 		return nil
-	}, nil)
+	}, backup.Hooks{})
 	check.NoError(t, err)
 	return cfg.StorePathRootDir
 }

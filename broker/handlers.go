@@ -111,7 +111,10 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Missed = rpc.MissedHandlers{Account: b.account, Surveys: b.inspector.Surveys, Guard: &b.server.Guard}
 	h.History = rpc.HistoryHandlers{Guard: &b.server.Guard}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
-	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
+	h.Backup = rpc.BackupHandlers{
+		Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName,
+		Members: func() []string { return b.derived.definitions.MembersBeside(cfg.BrokerName) },
+	}
 	h.Saved = rpc.SavedHandlers{Adapter: adapter, Files: b.savedFiles, Messages: b.savedMessages}
 	h.Progress = rpc.ProgressHandlers{
 		LimitedOwner: b.server.Guard.LimitedOwner,

@@ -103,11 +103,11 @@ func operatorCommands() []cli.Command {
 		Name: "kube", Brief: "the commands that the Helm chart runs",
 		Sub: kubecmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
-		Name: "backup", Brief: "copy a running broker group's messages and state to a file", Run: runBackup,
-		Example: "castor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",
+		Name: "backup", Brief: "copy what is new in a running cluster to a folder or a bucket", Run: runBackup,
+		Example: "castor backup -o backups -keep 7\ncastor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",
 	}, {
 		Name: "restore", Brief: "build a store from a backup, or verify one", Run: runRestore,
-		Example: "castor restore -i broker-a.backup -check\ncastor restore -i broker-a.backup -c broker.conf",
+		Example: "castor restore -i backups -check\ncastor restore -i broker-a.backup -c broker.conf",
 	}, {
 		Name: "store", Brief: "export a store for a Java broker, import a DLedger store, or accept a lost file",
 		Details: "  castor store export [-c FILE] [-dir DIR] [-to DIR]\n" +

@@ -77,7 +77,7 @@ func (f *fixture) write() {
 }
 
 func (f *fixture) begin() string {
-	id, err := f.Begin("cluster", "group")
+	id, err := f.Begin(Manifest{Cluster: "cluster", BrokerName: "group"})
 	check.NoError(f.t, err)
 	return id
 }
@@ -94,7 +94,7 @@ func (f *fixture) readAll(id string) (file []byte) {
 }
 
 func restore(file []byte, root string, progress Progress) error {
-	_, err := Restore(bytes.NewReader(file), storeConfig(root, &history{}), zap.NewNop(), progress, nil)
+	_, err := Restore(bytes.NewReader(file), storeConfig(root, &history{}), zap.NewNop(), progress, Hooks{})
 	return err
 }
 
@@ -152,7 +152,7 @@ func TestSessionsAreLimitedAndExpire(t *testing.T) {
 	for range maxSessions {
 		id = f.begin()
 	}
-	_, err := f.Begin("cluster", "group")
+	_, err := f.Begin(Manifest{Cluster: "cluster", BrokerName: "group"})
 	wantError(t, err, "already running")
 	_, err = f.Read(id, 7)
 	wantError(t, err, "continues at byte 0")
@@ -172,7 +172,7 @@ func TestFailedRestoreLeavesNoStore(t *testing.T) {
 	wantError(t, restore(file[:len(file)-1], root, nil), "truncated")
 	cfg := storeConfig(root, &history{})
 	cfg.SegmentSize *= 2
-	_, err := Restore(bytes.NewReader(file), cfg, zap.NewNop(), nil, nil)
+	_, err := Restore(bytes.NewReader(file), cfg, zap.NewNop(), nil, Hooks{})
 	wantError(t, err, "mappedFileSizeCommitLog=4096")
 
 	check.NoError(t, restore(file, root, func(_, _ int64) error {

@@ -2,8 +2,9 @@
 //
 // A backup holds the data that a new replica would receive: a snapshot of the store's state and
 // projections, followed by the CommitLog up to the snapshot's offset. Service produces it inside
-// the broker, Fetch downloads it, and Restore builds a store from it. docs/internals/format/backup.md
-// describes the file and the requests.
+// the broker, Fetch downloads it, and Restore builds a store from it. FetchNew leaves out the
+// pieces of the log that its caller has already, which package runs keeps.
+// docs/internals/format/backup.md describes the file and the requests.
 package backup
 
 import (
@@ -14,6 +15,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/printable"
@@ -43,6 +45,11 @@ type Manifest struct {
 	// LogStart is the start of the oldest segment, and LogEnd the confirm offset of the backup.
 	LogStart int64 `json:"logStart"`
 	LogEnd   int64 `json:"logEnd"`
+	// Members names the other broker groups of the cluster, as far as this one knows them.
+	Members []string `json:"members,omitempty"`
+	// Reused has a bit for each piece that the client has offered. It is set if the frames leave
+	// that piece out.
+	Reused []byte `json:"reused,omitempty"`
 	// ColdSegments is the number of objects in cold storage that Restore has found listed.
 	ColdSegments int `json:"-"`
 }
@@ -74,9 +81,59 @@ func (e *encoder) appendFrame(dst, payload []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, e.sum), payload...)
 }
 
+// Writer writes a backup file from its parts.
+type Writer struct {
+	encoder
+	out   io.Writer
+	frame []byte
+}
+
+// NewWriter writes the manifest. The snapshot and then the log must follow.
+func NewWriter(out io.Writer, m Manifest) (*Writer, error) {
+	w := &Writer{out: out}
+	start, err := w.appendManifest(nil, m)
+	if err == nil {
+		_, err = out.Write(start)
+	}
+	return w, err
+}
+
+// Snapshot writes the next bytes of the snapshot.
+func (w *Writer) Snapshot(data []byte) error {
+	for payload := range slices.Chunk(data, chunkSize) {
+		if err := w.writeFrame(payload); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Log writes the next whole records of one segment.
+func (w *Writer) Log(records []byte) error {
+	for len(records) > 0 {
+		n := recordSize(records)
+		for n < len(records) && n+recordSize(records[n:]) <= chunkSize {
+			n += recordSize(records[n:])
+		}
+		if err := w.writeFrame(records[:n]); err != nil {
+			return err
+		}
+		records = records[n:]
+	}
+	return nil
+}
+
+func (w *Writer) writeFrame(payload []byte) error {
+	w.frame = w.appendFrame(w.frame[:0], payload)
+	_, err := w.out.Write(w.frame)
+	return err
+}
+
 // decoder reads and verifies frames.
 type decoder struct {
 	manifest Manifest
+	reused   []Piece // The frames leave these out. Invariant: they are in log order, and do not overlap.
+	total    int64   // payload bytes after the manifest, in the whole file
 	in       io.Reader
 	progress Progress // may be nil
 	buf      bytes.Buffer
@@ -85,8 +142,8 @@ type decoder struct {
 	done     int64 // payload bytes after the manifest
 }
 
-// newDecoder reads the manifest.
-func newDecoder(in io.Reader, progress Progress) (*decoder, error) {
+// newDecoder reads the manifest. offered has the pieces that the broker may have left out.
+func newDecoder(in io.Reader, progress Progress, offered ...Piece) (*decoder, error) {
 	d := &decoder{in: in, progress: progress, position: int64(len(magic))}
 	start, err := d.read(int64(len(magic)))
 	if err != nil && !errors.Is(err, ErrDamaged) {
@@ -109,6 +166,11 @@ func newDecoder(in io.Reader, progress Progress) (*decoder, error) {
 	if m.SegmentSize <= 0 || m.SnapshotSize <= 0 || m.LogStart < 0 || m.LogEnd < m.LogStart || m.Size() < 0 {
 		return nil, fmt.Errorf("%w: the manifest has impossible sizes", ErrDamaged)
 	}
+	d.reused, err = m.reusedOf(offered)
+	if err != nil {
+		return nil, err
+	}
+	d.total = m.Size() - sizeOf(d.reused)
 	return d, nil
 }
 
@@ -119,7 +181,14 @@ func (d *decoder) readSnapshot(f func(offset int64, piece []byte) error) error {
 
 // readLog passes runs of whole records to f, and checks that the file ends after them.
 func (d *decoder) readLog(f func(offset int64, records []byte) error) error {
-	if err := d.section(d.manifest.LogStart, d.manifest.LogEnd, f); err != nil {
+	from := d.manifest.LogStart
+	for _, p := range d.reused {
+		if err := d.section(from, p.From, f); err != nil {
+			return err
+		}
+		from = p.To
+	}
+	if err := d.section(from, d.manifest.LogEnd, f); err != nil {
 		return err
 	}
 	n, err := io.Copy(io.Discard, io.LimitReader(d.in, 1))
@@ -141,7 +210,7 @@ func (d *decoder) section(from, to int64, f func(int64, []byte) error) error {
 		from += int64(len(payload))
 		d.done += int64(len(payload))
 		if d.progress != nil {
-			if err := d.progress(d.done, d.manifest.Size()); err != nil {
+			if err := d.progress(d.done, d.total); err != nil {
 				return err
 			}
 		}

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -22,18 +20,28 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// Amend returns the settings of the broker group that are to replace those of a backup.
-type Amend func(settings map[string]string) map[string]string
+// Hooks fit a restoration to the broker that will use the store. Each may be nil.
+type Hooks struct {
+	// Check can refuse a backup before anything is written.
+	Check func(Manifest) error
+	// Amend returns the bodies of state records with which the log is to end, so all future
+	// replicas get them.
+	Amend func(*state.Tables) ([][]byte, error)
+}
 
 // Restore builds a store from a backup. The store's folders must hold no files, and hold none after
 // a failure. The result belongs to no group: it can run alone or become a new group's first master.
-// amend may be nil.
-func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress, amend Amend) (_ Manifest, err error) {
+func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress, hooks Hooks) (_ Manifest, err error) {
 	d, err := newDecoder(in, progress)
 	if err != nil {
 		return Manifest{}, err
 	}
 	m := d.manifest
+	if hooks.Check != nil {
+		if err := hooks.Check(m); err != nil {
+			return m, err
+		}
+	}
 	if m.SegmentSize != cfg.SegmentSize {
 		return m, fmt.Errorf("the backup needs mappedFileSizeCommitLog=%d on every replica, not %d",
 			m.SegmentSize, cfg.SegmentSize)
@@ -62,8 +70,8 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress,
 		if err = fill(st, d); err == nil {
 			m.ColdSegments, err = inherit(st)
 		}
-		if err == nil && amend != nil {
-			err = putSettings(st, amend(st.State.Settings()))
+		if err == nil && hooks.Amend != nil {
+			err = amend(st, hooks)
 		}
 		if err == nil && m.Level >= format.Level4 { // An older log has no settings.
 			err = vfs.OS{}.WriteFileAtomic(st.Dir(format.SettingsFile), []byte(format.RestoredSettings))
@@ -125,20 +133,18 @@ func inherit(st *store.Store) (int, error) {
 	return len(c.Segments), nil
 }
 
-// putSettings ends the log with a record that changes settings of the broker group, so all future replicas get them.
-func putSettings(st *store.Store, values map[string]string) error {
-	var changes []state.Change
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		changes = append(changes, state.SettingPut(key, values[key]))
-	}
-	if len(changes) == 0 {
-		return nil
+func amend(st *store.Store, hooks Hooks) error {
+	records, err := hooks.Amend(st.State)
+	if err != nil || len(records) == 0 {
+		return err
 	}
 	if err := st.Promote(); err != nil {
 		return err
 	}
-	if err := st.Propose(nil, changes...); err != nil {
-		return fmt.Errorf("cannot restore: change the backup's settings: %w", err)
+	for _, body := range records {
+		if err := st.ProposeBody(body, nil); err != nil {
+			return fmt.Errorf("cannot restore: fit the backup's state to this broker: %w", err)
+		}
 	}
 	return nil
 }

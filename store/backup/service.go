@@ -75,8 +75,9 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// Begin takes a snapshot and returns the id under which the backup can be read.
-func (s *Service) Begin(cluster, brokerName string) (id string, err error) {
+// Begin takes a snapshot and returns the id under which the backup can be read. names has the names
+// for the manifest. The backup leaves out those of the offered pieces that are part of this log.
+func (s *Service) Begin(names Manifest, offered ...Piece) (id string, err error) {
 	if s.store.Dispatched() == 0 || s.store.Dispatched() < s.store.JoinsAt() {
 		return "", errors.New("this replica has not copied the group's log yet; back up another replica, or try later")
 	}
@@ -87,13 +88,14 @@ func (s *Service) Begin(cluster, brokerName string) (id string, err error) {
 	if err := s.add(id, session); err != nil {
 		return "", err
 	}
-	session.stream, err = s.openStream(id, Manifest{Cluster: cluster, BrokerName: brokerName})
+	session.stream, err = s.openStream(id, names, offered)
 	if err != nil {
 		s.remove(id)
 		return "", fmt.Errorf("take a snapshot: %w", err)
 	}
 	m := session.stream.manifest
-	s.log.Info("backup started", zap.Int64("confirmOffset", m.LogEnd), zap.Int64("bytes", m.Size()))
+	s.log.Info("backup started", zap.Int64("confirmOffset", m.LogEnd), zap.Int64("bytes", m.Size()),
+		zap.Int("offeredPieces", len(offered)))
 	return id, nil
 }
 
@@ -168,7 +170,7 @@ func (s *Service) storeLastSaved(seconds int64) {
 }
 
 // openStream writes the snapshot to a file, so that a slow client cannot delay the store.
-func (s *Service) openStream(id string, m Manifest) (_ *stream, err error) {
+func (s *Service) openStream(id string, m Manifest, offered []Piece) (_ *stream, err error) {
 	file, err := unlinkedFile(s.fs, s.store.Dir("backup-"+id+".tmp"))
 	if err != nil {
 		return nil, err
@@ -194,7 +196,10 @@ func (s *Service) openStream(id string, m Manifest) (_ *stream, err error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &stream{manifest: m, snapshot: file, log: s.store.Log, logOffset: m.LogStart}
+	out := &stream{snapshot: file, log: s.store.Log}
+	m.Reused, out.reused = m.reuse(offered, out.hasTail)
+	out.manifest = m
+	out.advance(m.LogStart)
 	out.pending, err = out.appendManifest(nil, m)
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ type stream struct {
 	manifest Manifest
 	snapshot vfs.File
 	log      *commitlog.Log
+	reused   []Piece // Those that lie ahead, in log order. The client has them.
 
 	snapshotOffset, logOffset int64  // of the next frame
 	position                  int64  // bytes returned so far
@@ -52,6 +53,9 @@ func (s *stream) readPayload() error {
 	}
 	from := s.logOffset
 	end := s.manifest.LogEnd
+	if len(s.reused) > 0 {
+		end = s.reused[0].From
+	}
 	if from < s.log.Min() {
 		return fmt.Errorf("the log at %d was deleted before it could be copied; check the free disk space", from)
 	}
@@ -66,6 +70,30 @@ func (s *stream) readPayload() error {
 		return fmt.Errorf("the log at %d was replaced during the backup", from)
 	}
 	s.scratch = records
-	s.logOffset = to
+	s.advance(to)
 	return nil
+}
+
+// advance moves to a log offset, and past the reused pieces that begin there.
+func (s *stream) advance(to int64) {
+	for len(s.reused) > 0 && s.reused[0].From == to {
+		to = s.reused[0].To
+		s.reused = s.reused[1:]
+	}
+	s.logOffset = to
+}
+
+// hasTail reports whether the log has the tail of a piece. A tail that cannot be read differs.
+func (s *stream) hasTail(p Piece) bool {
+	tail := s.scratch[:0]
+	for at := p.Tail; at < p.To; {
+		more, to, err := s.log.AppendRecords(tail, at, int(p.To-at))
+		if err != nil || to == at {
+			return false
+		}
+		tail = more
+		at = to
+	}
+	s.scratch = tail
+	return sumOf(tail) == p.Sum
 }

@@ -56,6 +56,18 @@ class HostsTest(SiteTest):
         self.expect("echo second | castor produce Orders", "^")
         self.assertRegex(self.operate("castor consume Orders"), "(?s)(?=.*first)(?=.*second)")
 
+    def test_a_copy_runs_beside_its_original(self) -> None:
+        self.open_site(*THREE, "mq3")
+        self.follow("Three hosts")
+        self.operate("castor topic create Orders; echo first | castor produce Orders")
+        self.follow("Backing up a cluster of hosts", "operate/backup.md")
+        rehearsal = recipe("operate/backup.md", "Rehearsing a restoration")
+        self.operate(rehearsal.replace("drill0 drill1 drill2", "mq3").replace("drill0", "mq3"))
+        copy = "export CASTOR_PROFILE=$PWD/drill/profile; "
+        self.operate(copy + "echo second | castor produce Orders")
+        self.assertCountEqual(self.operate(copy + "castor consume Orders 2>/dev/null").split(), ["first", "second"])
+        self.assertNotIn("second", self.operate("castor consume Orders"))
+
     def test_the_example_of_three_hosts(self) -> None:
         self.open_site(*THREE)
         outputs = self.follow_blocks("Three hosts")

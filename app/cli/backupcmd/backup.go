@@ -9,10 +9,12 @@ import (
 	"io"
 	"maps"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/backupcmd/location"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
@@ -28,6 +30,9 @@ const (
 	retryDelay  = 2 * time.Second
 )
 
+const backupUsage = "usage: castor backup -o (FOLDER | s3://BUCKET/PREFIX) [-keep NUMBER], " +
+	"or castor backup (-c FILE | -g BROKERNAME | -b ADDRESS) -o FILE"
+
 // Backup runs `castor backup`. Messages go to stderr, because stdout may carry the backup.
 func Backup(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return BackupIn(ctx, nil, args, stdout, stderr)
@@ -39,18 +44,39 @@ func BackupIn(ctx context.Context, n netw.Network, args []string, stdout, stderr
 	file := flags.String("c", "", "a broker's properties `file`, for namesrvAddr, brokerName and the TLS settings")
 	cli.Long(flags, "c", "config")
 	nameServers := flags.String("n", "", "name server `addresses`, separated by semicolons")
-	group := flags.String("g", "", "the `brokerName` of the group, whose master is copied")
+	group := flags.String("g", "", "copy only the broker group of this `brokerName`, into a file")
 	cli.Long(flags, "g", "broker")
 	addr := flags.String("b", "", "copy the replica at this `address` instead")
 	cli.Long(flags, "b", "address")
-	path := flags.String("o", "", "the `file` to create, or - for standard output")
+	var out location.Options
+	flags.StringVar(&out.Path, "o", "",
+		"the `folder` or s3://BUCKET/PREFIX for all broker groups; for one, a new file, or - for standard output")
 	cli.Long(flags, "o", "output")
+	keep := 0
+	flags.Func("keep", "afterwards remove all but this `number` of complete runs", func(s string) (err error) {
+		keep, err = strconv.Atoi(s)
+		if err != nil || keep < 1 {
+			return errors.New("want a number of at least 1")
+		}
+		return nil
+	})
+	out.KeyFlag(flags)
 	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
+	out.Config = *file
+	isSet := location.IsSet(out.Path)
+	hasFlagsOfSet := keep > 0 || out.Key != ""
 	hasTwoSources := *addr != "" && *group+*nameServers != ""
-	if *path == "" || *file+*group+*addr == "" || hasTwoSources {
-		return errors.New("usage: castor backup (-c FILE | -n NAMESRV -g BROKERNAME | -b ADDRESS) -o FILE")
+	switch {
+	case out.Path == "" || hasTwoSources:
+		return errors.New(backupUsage)
+	case isSet && *group+*addr != "":
+		return errors.New("a folder or a bucket gets all broker groups; leave -g and -b out, or name a file")
+	case !isSet && *file+*group+*addr == "":
+		return fmt.Errorf("%s is no folder; create it, or give -g for the file of one broker group", out.Path)
+	case !isSet && hasFlagsOfSet:
+		return fmt.Errorf("-keep and -backup-key are for a folder or a bucket, which %s is not", out.Path)
 	}
 	cfg, err := loadConfig(*file, map[string]string{"namesrvAddr": *nameServers, "brokerName": *group})
 	if err != nil {
@@ -68,14 +94,32 @@ func BackupIn(ctx context.Context, n netw.Network, args []string, stdout, stderr
 	}
 	defer src.Close()
 	src.UseNetwork(n)
-	for attempt := 1; ; attempt++ {
-		m, err := download(ctx, src, *path, stdout, reportProgress(ctx, stderr))
+	if isSet {
+		src.cluster = os.Getenv(cli.ClusterVariable)
+		if *file != "" {
+			src.cluster = cfg.BrokerClusterName
+		}
+		return backUpCluster(ctx, src, out, keep, stderr)
+	}
+	attempt := func() error {
+		m, err := download(ctx, src, out.Path, stdout, reportProgress(ctx, stderr, ""))
 		if err == nil {
 			_, _ = fmt.Fprintf(stderr, "backed up %s\n", m)
-			return nil
 		}
-		retry := attempt > 1 || errors.Is(err, backup.ErrInterrupted)
-		if !retry || attempt == maxAttempts || *path == standardStream || ctx.Err() != nil {
+		return err
+	}
+	if out.Path == standardStream {
+		return attempt()
+	}
+	return repeatInterrupted(ctx, stderr, attempt)
+}
+
+// repeatInterrupted repeats a backup whose first attempt was interrupted.
+func repeatInterrupted(ctx context.Context, stderr io.Writer, attempt func() error) error {
+	for n := 1; ; n++ {
+		err := attempt()
+		retry := n > 1 || errors.Is(err, backup.ErrInterrupted)
+		if err == nil || !retry || n == maxAttempts || ctx.Err() != nil {
 			return err
 		}
 		_, _ = fmt.Fprintf(stderr, "%v; starting over\n", err)
@@ -110,12 +154,12 @@ func loadConfig(file string, overrides map[string]string) (*conf.Broker, error) 
 	return cfg, err
 }
 
-func reportProgress(ctx context.Context, w io.Writer) backup.Progress {
+func reportProgress(ctx context.Context, w io.Writer, prefix string) backup.Progress {
 	last := time.Now()
 	return func(done, total int64) error {
 		if time.Since(last) >= progressInterval {
 			last = time.Now()
-			_, _ = fmt.Fprintf(w, "%d of %d MiB\n", done>>20, total>>20)
+			_, _ = fmt.Fprintf(w, "%s%d of %d MiB\n", prefix, done>>20, total>>20)
 		}
 		return ctx.Err()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/backup"
 )
@@ -21,6 +22,9 @@ type source struct {
 	*cluster.Tool
 	group string
 	addr  string // If empty, the master of the group is looked up.
+	// cluster chooses among the clusters of the name servers. It may be empty if they have only
+	// one.
+	cluster string
 }
 
 func newSource(cfg *conf.Broker, addr string) (*source, error) {
@@ -28,7 +32,7 @@ func newSource(cfg *conf.Broker, addr string) (*source, error) {
 		return nil, errors.New("no name server: " + cli.NameServerAdvice)
 	}
 	tool, err := cluster.OpenTool(os.Getenv, cfg, cluster.SplitAddrs(cfg.NamesrvAddr)...)
-	return &source{tool, cfg.BrokerName, addr}, err
+	return &source{Tool: tool, group: cfg.BrokerName, addr: addr}, err
 }
 
 func (s *source) connect(ctx context.Context) (_ backup.Call, err error) {
@@ -62,4 +66,29 @@ func (s *source) findMaster(ctx context.Context) (_ string, failures error) {
 		failures = errors.Join(failures, err)
 	}
 	return "", cmp.Or(failures, cluster.ErrNoNameServer)
+}
+
+// findGroups returns the broker groups of the cluster that any name server lists.
+func (s *source) findGroups(ctx context.Context) ([]string, error) {
+	answers := make([]*body.ClusterInfo, len(s.NameServers))
+	failures := make([]error, len(answers))
+	cluster.Parallel(s.NameServers, func(i int, addr string) { answers[i], failures[i] = s.At(addr).ClusterInfo(ctx) })
+	byCluster := map[string][]string{}
+	for i, info := range answers {
+		if failures[i] != nil {
+			continue
+		}
+		for name, group := range info.BrokerAddrTable {
+			byCluster[group.Cluster] = append(byCluster[group.Cluster], name)
+		}
+	}
+	clusters := slices.Sorted(maps.Keys(byCluster))
+	groups := byCluster[cmp.Or(s.cluster, cmp.Or(clusters...))]
+	switch {
+	case len(clusters) == 0:
+		return nil, cmp.Or(errors.Join(failures...), errors.New("the name servers know no broker"))
+	case len(groups) == 0, s.cluster == "" && len(clusters) > 1:
+		return nil, fmt.Errorf("set %s to one of the clusters of the name servers: %q", cli.ClusterVariable, clusters)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(groups))), nil
 }

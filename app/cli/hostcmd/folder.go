@@ -51,6 +51,7 @@ var templates embed.FS
 func sharedFiles() []string {
 	return []string{
 		settingsFile, secretFile, adminFile, innerFile, authKeyFile, authorityFile, authorityKeyFile, profileFile,
+		backupKeyFile,
 	}
 }
 
@@ -75,6 +76,8 @@ type clusterFiles struct {
 	warnings    []string
 	changed     []changedHost
 	hostsDiffer bool // The folder had other hosts.
+	// restoration has the steps of castor init -from, which replace those for the changed hosts.
+	restoration string
 
 	// The other fields are about the further broker groups. Each of further has the hosts of one in its options.
 	groups  files
@@ -99,6 +102,7 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	if err != nil {
 		return nil, err
 	}
+	maps.Copy(c.groups, o.newGroups)
 	if err := c.chooseGroup(); err != nil {
 		return nil, err
 	}
@@ -112,9 +116,10 @@ func planCluster(o initOptions, now time.Time) (_ *clusterFiles, err error) {
 	if err := c.planSettings(); err != nil {
 		return nil, err
 	}
-	if err := c.planKey(former); err != nil {
+	if err := cmp.Or(c.planKey(former), c.planBackupKey()); err != nil {
 		return nil, err
 	}
+	c.planFormerKeys()
 	if err := c.planHosts(now); err != nil {
 		return nil, err
 	}
@@ -465,9 +470,13 @@ func (c *clusterFiles) write() error {
 			return err
 		}
 	}
+	edited := slices.Collect(maps.Keys(c.options.newGroups))
 	if c.named != nil {
-		path := groupPath(c.options.dir, c.named.group)
-		if err := writeFiles(filepath.Dir(path), files{filepath.Base(path): c.groups[c.named.group]}); err != nil {
+		edited = append(edited, c.named.group)
+	}
+	for _, name := range edited {
+		path := groupPath(c.options.dir, name)
+		if err := writeFiles(filepath.Dir(path), files{filepath.Base(path): c.groups[name]}); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/backupcmd/location"
 	"github.com/castor-mq/castor/app/server/host"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/cmdline"
@@ -35,6 +36,10 @@ type initOptions struct {
 	hint     string // It ends an error about the hosts or their sites.
 	// These name the operator's own files, or are empty. In cert and key, hostMark stands for each host.
 	cert, key, authority string
+
+	from       location.Options // Its path is empty without -from.
+	formerKeys string           // The keys of the passwords in that backup.
+	newGroups  files            // The files of the further broker groups of a copy.
 }
 
 const hostMark = "{host}"
@@ -46,15 +51,25 @@ func InitCommand(env cli.Env) cli.Command {
 		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
 The first host creates the cluster. To grow a single server, name that one first.
 To add a broker group, name its new hosts and give -group. Each run names the hosts of one broker group.
-For two data centres, name each host as HOST@SITE. The site with most hosts has the master.`,
+For two data centres, name each host as HOST@SITE. The site with most hosts has the master.
+With -from and no hosts, it prints the steps that restore the cluster from a backup. With other hosts and a new -dir,
+it does so for a copy, which has its own secrets and changes nothing in the original.`,
 		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init -renew\n" +
 			"castor init mq3 mq4 mq5 -group broker-b\n" +
 			"castor init mq0@east mq1@east mq2@west -promise first-site -name mq.example.com\n" +
+			"castor init drill0 drill1 drill2 -dir drill -from backups\n" +
 			"castor init mq0 mq1 mq2 -beside 'ns0:9876;ns1:9876'",
 		Run: func(ctx context.Context, args []string) error {
 			o, err := parseInit(args)
 			if err != nil {
 				return err
+			}
+			if o.from.Path != "" {
+				steps, err := initFromBackup(ctx, o, time.Now())
+				if err != nil {
+					return err
+				}
+				return env.Print(steps)
 			}
 			if o.beside != "" {
 				if err := o.joinNeighbor(ctx, env); err != nil {
@@ -112,9 +127,15 @@ func parseInit(args []string) (o initOptions, err error) {
 	fs.StringVar(&o.cert, "cert", "", "your own certificate chain, PEM; "+hostMark+" in the `path` is each host")
 	fs.StringVar(&o.key, "key", "", "its private key, PEM without a password; the `path` may have "+hostMark+" too")
 	fs.StringVar(&o.authority, "ca", "", "the `path` of its authority, unless the system trusts that")
+	fs.StringVar(&o.from.Path, "from", "", "restore from this `backup`: a folder, a bucket or one of its runs")
+	o.from.KeyFlag(fs)
 	words, err := cli.ParseOperands(fs, args, "[HOST]...")
 	if err != nil {
 		return o, err
+	}
+	if o.from != (location.Options{}) {
+		o.hosts = host.SplitHosts(strings.Join(words, " "))
+		return o, cmp.Or(o.checkFrom(), o.check())
 	}
 	if len(words) == 0 {
 		shared, _ := readFiles(o.dir, settingsFile) // Without a readable file there are no hosts.
@@ -176,6 +197,19 @@ func (o *initOptions) check() error {
 	return o.checkFolders()
 }
 
+// checkFrom leaves the number of hosts to the backup, which may have several broker groups.
+func (o *initOptions) checkFrom() error {
+	switch {
+	case o.from.Path == "":
+		return errors.New("-backup-key needs -from")
+	case o.group+o.beside != "":
+		return errors.New("-from takes the broker groups from the backup; leave -group and -beside out")
+	case strings.Contains(strings.Join(o.hosts, ""), host.SiteMark):
+		return errors.New("each host of a copy gets the site of a former host; name it without one")
+	}
+	return nil
+}
+
 // checkFolders fails for a host whose folder would not be one of its own within the cluster's.
 func (o *initOptions) checkFolders() error {
 	for _, h := range o.hosts {
@@ -192,12 +226,17 @@ func (c *clusterFiles) instructions() string {
 	var b strings.Builder
 	dir := c.options.dir
 	fmt.Fprintf(&b, "The folder %s holds the cluster's secrets. Keep it, and keep it private.\n", dir)
-	if len(c.changed) == 0 {
+	changed := c.changed
+	switch {
+	case c.restoration != "":
+		b.WriteString(c.restoration)
+		changed = nil
+	case len(changed) == 0:
 		b.WriteString("The folders of all hosts were up to date.\n")
-	} else {
+	default:
 		b.WriteString("\nWith Castor's package on each host, run:\n")
 	}
-	for _, h := range c.changed {
+	for _, h := range changed {
 		fmt.Fprintf(&b, "  %v && %v\n", cmdline.Build("scp -r %s %s:", filepath.Join(dir, h.name), bracketed(h.name)),
 			cmdline.Build("ssh %s sudo %s/install", h.name, h.name).With(h.argument))
 	}

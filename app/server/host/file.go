@@ -37,7 +37,7 @@ const (
 // ownKeys are the keys that no daemon has, or that the server takes in their place.
 var ownKeys = []string{
 	"host", "hosts", "addedHosts", "controllerHosts", "sites", "dataDir", "floatingIP", "dnsName", "controllerPort",
-	"metricsPromExporterPort", "metricsPromExporterHost",
+	"metricsPromExporterPort", "metricsPromExporterHost", IdentityKey,
 }
 
 // consoleFlags are the flags of castor console that a file can set.

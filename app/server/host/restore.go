@@ -8,6 +8,14 @@ import (
 	"github.com/castor-mq/castor/conf"
 )
 
+// IdentityKey is the setting that castor init -from gives a copy of another cluster. Only a
+// restoration reads it.
+const IdentityKey = "clusterIdentity"
+
+// Identity returns the identity that a restored store must have, or "" if it keeps that of its
+// backup.
+func (f *File) Identity() string { return f.own[IdentityKey].Value }
+
 // IsFile reports whether path is a host's file, which has a key that no broker's file has.
 func IsFile(path string) bool {
 	all, _ := readKeys(path) // Whoever reads it as a broker's file reports the error.

@@ -9,11 +9,14 @@ import (
 type BackupHandlers struct {
 	Backups             *backup.Service
 	Cluster, BrokerName string
+	// Members returns the names of the cluster's other broker groups.
+	Members func() []string
 }
 
 // Begin serves BEGIN_BACKUP.
-func (x *BackupHandlers) Begin(r *remoting.Request) error {
-	id, err := x.Backups.Begin(x.Cluster, x.BrokerName)
+func (x *BackupHandlers) Begin(r *remoting.Request, request *backup.Request) error {
+	names := backup.Manifest{Cluster: x.Cluster, BrokerName: x.BrokerName, Members: x.Members()}
+	id, err := x.Backups.Begin(names, request.Offered...)
 	if err != nil {
 		return err
 	}

@@ -262,7 +262,7 @@ func (h *Handlers) adminRoutes() []route {
 			logged(),
 
 		// Backups.
-		row(code.BeginBackup, admin, local, superOnly, h.Backup.Begin).
+		row(code.BeginBackup, admin, local, superOnly, withOptionalBody(h.Backup.Begin)).
 			logged(),
 		row(code.ReadBackup, admin, local, superOnly, withBody(h.Backup.Read)),
 		row(code.EndBackup, admin, local, superOnly, withBody(h.Backup.End)),

@@ -1081,6 +1081,12 @@ var lockers = map[string][]string{
 	"store/advance.go": {
 		"Advance", "exclusive",
 	},
+	"store/backup/runs/job.go": {
+		"add",
+	},
+	"store/backup/runs/sign.go": {
+		"renew",
+	},
 	"store/backup/service.go": {
 		"Begin", "End", "Read", "add", "dropIdle", "held", "remove", "storeLastSaved", "touch",
 	},
