@@ -123,7 +123,7 @@ def find_message(_: Shop, b: Browser) -> None:
     b.expect('{ "order": 9007199254740993, ')
     b.press("Hex")
     b.expect("00000000 7b 22 6f")
-    b.open(f"/messages?topic=orders&key={message_id}")
+    b.open(f"/find?topic=orders&q={message_id}")
     b.expect("order-1001")
     b.press("Search", topic="ordrs")
     b.expect("the topic ordrs does not exist")
