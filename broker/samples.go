@@ -1,24 +1,18 @@
 package broker
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/observe/samples"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/broker/internal/stats"
-	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store"
 )
 
-func (b *Broker) newSamples() *samples.Service {
-	replica := &sampledReplica{store: b.store, journal: b.journal, readiness: b.readiness, stats: b.stats}
-	return samples.New(b.clk, replica, b.refusals.Open(limits.SampleKind))
-}
-
-// sampledReplica implements samples.Replica. Only the goroutine that records the samples uses it.
+// sampledReplica implements samples.Replica and backlog.Replica. The lock of package backlog guards it.
 type sampledReplica struct {
 	store     *store.Store
 	journal   *journal.Journal
@@ -27,10 +21,27 @@ type sampledReplica struct {
 
 	// produced was counted when the queues had the log up to dispatched. An idle broker need not count again.
 	produced, dispatched int64
+	// masterEnd is the end of the master's log at the last call of IsCurrent, or 0.
+	masterEnd int64
 }
 
+// IsCurrent asks a follower for what its master has now, or had at the last call. Readiness is not enough, because a
+// learner, a slave and a member that has lost its disk can be ready while they copy the log.
 func (r *sampledReplica) IsCurrent() bool {
-	return r.journal.Active() != nil || r.readiness.Trouble() == nil
+	earlier := r.masterEnd
+	r.masterEnd = r.store.Pins.MasterEnd.Load()
+	if r.journal.Active() != nil {
+		return true
+	}
+	goal := min(cmp.Or(earlier, r.masterEnd), r.masterEnd)
+	return goal > 0 && r.store.Dispatched() >= goal && r.readiness.Trouble() == nil
+}
+
+func (r *sampledReplica) FoundedMs() int64 {
+	if r.store.MinPhyOffset() > 0 {
+		return 0
+	}
+	return max(r.store.OldestTime(), 0)
 }
 
 // Produced sums up the ends of the queues. Unlike the counters of sends, those are the same on every replica.

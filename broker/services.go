@@ -219,10 +219,11 @@ func (b *Broker) createServices() error {
 		Lite: b.lite, Compaction: b.derived.compaction, DeadLetters: b.deadLetters,
 		GroupsOf: b.inspector.GroupsOfTopic,
 	}
-	b.samples = b.newSamples()
+	sampled := &sampledReplica{store: b.store, journal: b.journal, readiness: b.readiness, stats: b.stats}
+	b.samples = samples.New(b.clk, sampled, b.refusals.Open(limits.SampleKind))
 	b.backlog = &backlog.Service{
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
-		Quotas: b.access.Quotas(), Resets: b.offsets, Samples: b.samples,
+		Quotas: b.access.Quotas(), Resets: b.offsets, Skips: b.offsets.Account, Replica: sampled, Samples: b.samples,
 	}
 	b.createReconciler()
 	return nil

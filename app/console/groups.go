@@ -242,6 +242,8 @@ func (r *request) addClients(g *lag.Group) {
 	t.Empty = "No consumer is online."
 	if g.Members == nil {
 		t.Empty = "The clients could not be listed. That needs the right Get on the consumer group."
+	} else if g.IsConsuming() {
+		t.Empty = "Its consumer sends no heartbeats, so it is not listed."
 	}
 	slices.SortStableFunc(g.Members, func(a, b lag.Member) int { return cmp.Compare(b.Lag, a.Lag) })
 	for _, m := range g.Members {

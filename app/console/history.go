@@ -85,9 +85,13 @@ func (r *request) addHour(h *past.Hour, plots ...plot) {
 		}
 	}
 	b := block{Heading: r.T("Last hour"), Remark: r.join(remarks...)}
-	if len(h.Times) > 1 {
+	switch {
+	case len(h.Times) > 1:
 		b.Plots = plots
-	} else if len(remarks) == 0 {
+	case len(remarks) > 0:
+	case h.IsUnanswered:
+		b.Note = "No broker answers, so there are no samples."
+	default:
 		b.Note = "The brokers have only just begun to take samples. The graphs appear within a minute."
 	}
 	r.add(b)
@@ -102,9 +106,9 @@ func (r *request) caughtUpCell(g *lag.Group) cell {
 		return unknownCell()
 	case isOnTime:
 		return cell{Label: "Now"}
-	case g.Rates == nil:
+	case g.Rates == nil, g.Rates.Early:
 		return unknownCell()
-	case !shrinks, g.Clients == 0:
+	case !shrinks, !g.IsConsuming():
 		return cell{Label: "Not at this rate"}
 	}
 	at := r.server.clock.Now().Add(needed).Truncate(time.Second)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/lag"
 	"github.com/castor-mq/castor/app/admin/past"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -36,5 +37,7 @@ func TestAnHourWithoutSamplesSaysWhy(t *testing.T) {
 	check.Equal(t, "old brokers", r.Blocks[0].Remark,
 		"No samples from a, b: Apache RocketMQ and Castor up to 0.7.0 keep none.")
 	check.Equal(t, "new brokers", r.Blocks[1].Note != "" && r.Blocks[1].Plots == nil, true)
+	r.addHour(past.Read(t.Context(), adminclient.New(adminclient.Config{}), nil, ""))
+	check.Equal(t, "no brokers", r.Blocks[3].Note, "No broker answers, so there are no samples.")
 	check.Equal(t, "plots", len(r.Blocks[2].Plots), 1)
 }

@@ -167,9 +167,7 @@ func (g *Group) Diagnose() []Finding {
 	isInUse := g.Lag+g.Retries > 0 || g.Clients > 0
 	list.addIf(g.Disabled && isInUse, disabled)
 	list.addIf(g.Unreadable != "", unreadable, g.Unreadable)
-	// Some consumers commit offsets without sending heartbeats.
-	moving := g.Rates != nil && g.Rates.Completed > 0 && g.LateQueues == 0
-	seesNoConsumer := g.Clients == 0 && g.Lag+g.Retries > 0 && !moving
+	seesNoConsumer := g.Clients == 0 && g.Lag+g.Retries > 0 && !g.IsConsuming()
 	list.addIf(seesNoConsumer && len(g.Silent) == 0, noConsumer) // A silent broker may have them.
 	explained := len(list) > 0 || seesNoConsumer
 	list.addIf(g.Disagree, disagree)
@@ -204,8 +202,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.MoreMisses && !g.Coarse && len(g.Silent) == 0, noMissCount)
 	list.addIf(g.AgeMs == adminext.UnknownAge && !g.Coarse, noAge)
 
-	isConsuming := g.Clients > 0 || moving
-	list.addIf(len(list) == 0 && isConsuming, well)
+	list.addIf(len(list) == 0 && g.IsConsuming(), well)
 	list.addIf(len(list) == 0, idle)
 	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
 	list.addIf(g.Untaken > g.Holds, untaken, g.Untaken-g.Holds)
@@ -237,16 +234,30 @@ func (g *Group) addAlerts(list *findings) (remedies findings) {
 	return remedies
 }
 
-// CatchUpTime returns how long the group needs for its lag at the rates of the last minute. It returns false if
-// they are unknown, or if the lag does not shrink.
+// CatchUpTime returns how long the group needs for its lag, at its rates or at the faster pace of its newest trend.
+// It returns false if the rates are unknown or early, or if the lag does not shrink.
 func (g *Group) CatchUpTime() (time.Duration, bool) {
 	const maxSeconds = 1e9
 	r := g.Rates
-	if r == nil || r.Completed <= r.Produced || g.isGrowing() {
+	if r == nil || r.Early || g.isGrowing() {
 		return 0, false
 	}
-	seconds := min(float64(g.Lag)/(r.Completed-r.Produced), maxSeconds)
+	gain := max(r.Completed-r.Produced, g.recentGain())
+	if gain <= 0 {
+		return 0, false
+	}
+	seconds := min(float64(g.Lag)/gain, maxSeconds)
 	return time.Duration(seconds+1) * time.Second, true
+}
+
+// recentGain returns by how many messages a second the lag has fallen in each of the last two steps of the trend. A
+// reset lowers it in only one, and without completed messages only their expiry can.
+func (g *Group) recentGain() float64 {
+	n := len(g.Trend)
+	if n <= 2 || g.Rates.Completed == 0 {
+		return 0
+	}
+	return float64(min(g.Trend[n-2]-g.Trend[n-1], g.Trend[n-3]-g.Trend[n-2])) * 1000 / adminext.TrendStepMs
 }
 
 // isGrowing reports whether the lag has grown in the last two steps of the trend, which are newer than the rates.
@@ -331,26 +342,27 @@ func (g *Group) explainLateness(list *findings) {
 	}
 	named := g.nameSlowClient(list)
 	n := len(g.Trend)
+	needed, shrinks := g.CatchUpTime()
 	switch r := g.Rates; {
 	case stuck:
 		g.explainStuck(list)
 		return
-	case r == nil, r.Completed == 0 && r.Produced == 0:
+	case r == nil, r.Early, r.Completed == 0 && r.Produced == 0:
 		list.addIf(true, behind, adminext.LateMs*time.Millisecond)
+	case shrinks:
+		list.addIf(true, catchingUp, needed)
 	case r.Completed <= r.Produced:
 		list.addIf(true, slower, r.Completed, r.Produced)
-	case g.isGrowing():
-		list.addIf(true, growing, g.Trend[n-1]-g.Trend[n-3], 2*adminext.TrendStepMs*time.Millisecond)
 	default:
-		needed, _ := g.CatchUpTime()
-		list.addIf(true, catchingUp, needed)
+		list.addIf(true, growing, g.Trend[n-1]-g.Trend[n-3], 2*adminext.TrendStepMs*time.Millisecond)
 	}
 	list.addIf(!named && g.Uneven(), uneven, g.LateQueues, g.QueueCount)
 }
 
 func (g *Group) explainStuck(list *findings) {
 	i := slices.IndexFunc(g.Queues, func(q Queue) bool { return !q.Retry && q.StillMs >= adminext.StuckMs })
-	if i < 0 {
+	hasJustBegun := g.Rates != nil && g.Rates.Early && g.StuckQueues > 1
+	if i < 0 || hasJustBegun {
 		list.addIf(true, behind, adminext.StuckMs*time.Millisecond)
 		return
 	}

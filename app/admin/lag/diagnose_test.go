@@ -163,7 +163,7 @@ func TestBrokersAreSummed(t *testing.T) {
 		g.add(adminclient.Broker{}, &b)
 	}
 	check.Equal(t, "sums", fmt.Sprint(g.Lag, g.AgeMs, g.Clients, g.Trend, *g.Rates, g.Topics),
-		"28 7 2 [36 17 28] {6 3 0} [A T]")
+		"28 7 2 [36 17 28] {6 3 0 false} [A T]")
 	g.add(adminclient.Broker{}, &adminext.Backlog{AgeMs: adminext.UnknownAge})
 	g.add(adminclient.Broker{}, &adminext.Backlog{AgeMs: 9, Rates: rates})
 	check.Equal(t, "rates of which a part is unknown", g.Rates, nil)
@@ -208,4 +208,19 @@ func TestNoReasonBeginsWithAFigure(t *testing.T) {
 	for _, r := range Reasons {
 		check.Equal(t, r.Format, strings.HasPrefix(r.Format, "%"), false)
 	}
+}
+
+func TestTheNewestTrendCorrectsRatesThatIncludeAPause(t *testing.T) {
+	f := func(rates adminext.Rates, trend []int64, want string) {
+		t.Helper()
+		g := &Group{Backlog: adminext.Backlog{
+			Clients: 1, Lag: 600, QueueCount: 1, LateQueues: 1, Rates: &rates, Trend: trend,
+		}}
+		check.Equal(t, "verdict", g.Verdict().String(), want)
+	}
+	const slow = "It completes 15.0 messages a second, while 20.0 are produced."
+	diluted := adminext.Rates{Produced: 20, Completed: 15}
+	f(diluted, []int64{1000, 800, 600}, "At this rate it catches up in 31 s.")
+	f(diluted, []int64{5000, 550, 600}, slow) // A reset.
+	f(adminext.Rates{Produced: 20, Early: true}, nil, "Messages have waited for more than 15 s.")
 }

@@ -90,6 +90,12 @@ func Hidden(name string) *Group {
 // LagKnown reports whether Lag covers all brokers.
 func (g *Group) LagKnown() bool { return !g.Denied && !g.Broadcast && len(g.Silent) == 0 }
 
+// IsConsuming reports whether the group has consumers. Some commit offsets without sending heartbeats.
+func (g *Group) IsConsuming() bool {
+	keepsUp := g.Rates != nil && g.Rates.Completed > 0 && g.LateQueues == 0
+	return g.Clients > 0 || g.Unlisted || keepsUp
+}
+
 // IsDetailed reports whether every broker has given more than offsets.
 func (g *Group) IsDetailed() bool { return !g.Coarse && len(g.Beside) == 0 }
 
@@ -98,6 +104,7 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.Group = b.Group
 	g.Brokers = append(g.Brokers, broker)
 	g.Denied = g.Denied || b.Denied
+	g.Unlisted = g.Unlisted || b.Unlisted
 	g.Disabled = g.Disabled || b.Disabled
 	g.Broadcast = g.Broadcast || b.Broadcast
 	g.Disagree = g.Disagree || b.Disagree
@@ -155,6 +162,7 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 		sum.Produced += r.Produced
 		sum.Completed += r.Completed
 		sum.Failed += r.Failed
+		sum.Early = sum.Early || r.Early
 	}
 	g.Rates = &sum
 }

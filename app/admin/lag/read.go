@@ -355,7 +355,8 @@ func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerR
 		g.Disagree = true
 	}
 	listsAllQueues := len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively
-	mayHaveOthers := len(infos) == 0 && len(g.Silent) > 0
+	mayHaveUnlisted := len(g.Silent) > 0 || g.IsConsuming()
+	mayHaveOthers := len(infos) == 0 && mayHaveUnlisted
 	g.Assigned = !slices.Contains(infos, nil) && listsAllQueues && !mayHaveOthers
 	for i := range g.Queues {
 		q := &g.Queues[i]

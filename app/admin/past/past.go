@@ -1,7 +1,7 @@
 // Package past reads the last hour of a cluster, or of a consumer group, from the samples that brokers keep.
 //
 // The replicas of a broker group measure the same log, so one fills the gaps of another. The figures of different
-// broker groups are added up. A sum that would lack a part is unknown.
+// broker groups are added up. A sum that would lack a part is unknown, unless that part did not exist yet.
 package past
 
 import (
@@ -30,6 +30,8 @@ type Hour struct {
 	// The figures leave out these broker groups. Their release keeps no samples, they lack the memory for this
 	// consumer group, they refuse this user, or no replica has answered.
 	Unsupported, Full, Denied, Silent []string
+	// IsUnanswered means that no replica has answered.
+	IsUnanswered bool
 }
 
 // answer is what one replica has said.
@@ -58,7 +60,7 @@ func merge(answers []answer, now time.Time) *Hour {
 	for _, a := range answers {
 		byName[a.Name] = append(byName[a.Name], a)
 	}
-	h := new(Hour)
+	h := &Hour{IsUnanswered: !slices.ContainsFunc(answers, func(a answer) bool { return a.err == nil })}
 	var sampled [][]answer
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		if h.admit(name, byName[name]) {
@@ -70,18 +72,29 @@ func merge(answers []answer, now time.Time) *Hour {
 	}
 	for agoMs := int64(adminext.CoarseSpanMs); agoMs >= 0; agoMs -= stepAt(agoMs) {
 		var sum adminext.Sample
+		exists := false
 		for _, replicas := range sampled {
+			if wasAbsent(replicas, agoMs) {
+				continue
+			}
+			exists = true
 			sum.Lag += figureAt(replicas, agoMs, func(s adminext.Sample) float64 { return s.Lag })
 			sum.In += figureAt(replicas, agoMs, func(s adminext.Sample) float64 { return s.In })
 			sum.Out += figureAt(replicas, agoMs, func(s adminext.Sample) float64 { return s.Out })
 			latencyMs := figureAt(replicas, agoMs, func(s adminext.Sample) float64 { return s.LatencyMs })
 			sum.LatencyMs = max(sum.LatencyMs, latencyMs)
 		}
-		if len(h.Times) > 0 || !math.IsNaN(sum.Lag) {
+		isKnown := exists && !math.IsNaN(sum.Lag)
+		if len(h.Times) > 0 || isKnown {
 			h.add(now.Add(-time.Duration(agoMs)*time.Millisecond), sum)
 		}
 	}
 	return h
+}
+
+// wasAbsent reports whether a replica knows that the subject of its samples did not exist at a time.
+func wasAbsent(replicas []answer, agoMs int64) bool {
+	return slices.ContainsFunc(replicas, func(a answer) bool { return 0 < a.AbsentAgoMs && a.AbsentAgoMs <= agoMs })
 }
 
 // stepAt returns the time from a point of an Hour to the next.

@@ -114,18 +114,25 @@ func (s *Status) JudgeConsumers(ctx context.Context, c *adminclient.Client) Cons
 	}
 	groups, err := lag.Read(ctx, c, masters, adminext.BacklogQuery{})
 	s.found.addAlerts(groups)
-	groups = slices.DeleteFunc(groups, func(g *lag.Group) bool {
-		return g.Excused || g.Verdict().Severity < lag.Warning
-	})
-	lag.SortWorstFirst(groups)
+	groups = troubled(groups)
+	lag.AskLate(ctx, c, groups[:min(len(groups), maxListedConsumers)])
+	groups = troubled(groups) // Some may have recovered before they were asked again.
 	listed := groups[:min(len(groups), maxListedConsumers)]
-	lag.AskLate(ctx, c, listed)
 	result := Consumers{More: len(groups) - len(listed), err: err}
 	for _, g := range listed {
 		v := g.Verdict()
 		result.Troubled = append(result.Troubled, ConsumerVerdict{g.Group, v.State, v.String(), v})
 	}
 	return result
+}
+
+// troubled keeps the groups that are behind or in trouble, the worst first.
+func troubled(groups []*lag.Group) []*lag.Group {
+	groups = slices.DeleteFunc(groups, func(g *lag.Group) bool {
+		return g.Excused || g.Verdict().Severity < lag.Warning
+	})
+	lag.SortWorstFirst(groups)
+	return groups
 }
 
 // AddConsumers completes a status with a result of JudgeConsumers.

@@ -23,8 +23,10 @@ const (
 	timeout = 20 * time.Second
 
 	pullBatch = 32
-	// maxRound bounds the messages between two commits.
-	maxRound = 4096
+	// maxRound and maxRoundTime bound the messages and the time between two commits. Brokers see a slow reader only
+	// by those.
+	maxRound     = 4096
+	maxRoundTime = 2 * time.Second
 
 	unbounded = math.MaxInt64
 )
@@ -156,6 +158,7 @@ func (r *reader) round(
 		r.fill(ctx, c)
 	})
 	active := slices.Clone(r.cursors)
+	began := time.Now()
 	for n, more := 0, true; more && n < maxRound && ctx.Err() == nil; n++ {
 		active = slices.DeleteFunc(active, func(c *cursor) bool { return len(c.batch) == 0 })
 		if len(active) == 0 {
@@ -173,6 +176,8 @@ func (r *reader) round(
 		}
 		c.batch = c.batch[1:]
 		progress = true
+		isCommitDue := r.group != "" && time.Since(began) >= maxRoundTime
+		more = more && !isCommitDue
 		if more && len(c.batch) == 0 {
 			r.fill(ctx, c)
 		}

@@ -34,6 +34,8 @@ type Backlog struct {
 	// Topics omits retry topics.
 	Topics  []string `json:"topics,omitempty"`
 	Clients int      `json:"clients,omitempty"`
+	// Unlisted means that a consumer without heartbeats, such as castor consume, has committed within LateMs.
+	Unlisted bool `json:"unlisted,omitempty"`
 
 	Broadcast bool `json:"broadcast,omitempty"`
 	Disagree  bool `json:"disagree,omitempty"` // The clients have different subscriptions.
@@ -110,11 +112,13 @@ type StuckKey struct {
 	SinceMs int64  `json:"sinceMs"` // The time of its first delivery, or 0.
 }
 
-// Rates are messages per second during the last minute.
+// Rates are messages per second during the last minute, or since the group has begun or resumed its work.
 type Rates struct {
 	Produced  float64 `json:"in,omitempty"`
 	Completed float64 `json:"done,omitempty"` // Committed or acknowledged, and not failed.
 	Failed    float64 `json:"failed,omitempty"`
+	// Early means that they cover less than LateMs, in which a consumer may not have committed yet.
+	Early bool `json:"early,omitempty"`
 }
 
 // QueueBacklog is a group's position in one queue. A lite group has the one id -1.

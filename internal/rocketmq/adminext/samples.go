@@ -24,6 +24,9 @@ type SampleQuery struct {
 type Samples struct {
 	// Series begins with the finest. It is empty if the replica has not measured the subject.
 	Series []SampleSeries `json:"series"`
+	// AbsentAgoMs says that the subject did not exist so long ago, so that it adds nothing to the figures of that
+	// time. 0 is unknown.
+	AbsentAgoMs int64 `json:"absentAgoMs,omitempty"`
 	// LeftOut means that the replica has no memory for this consumer group's samples.
 	LeftOut bool `json:"leftOut,omitempty"`
 }

@@ -76,6 +76,14 @@ func (sv *Service) applied(k Key) (l skipSet) {
 // Skipped returns the skip that has passed an offset, or else one that is not Exact and may have.
 func (sv *Service) Skipped(k Key, offset int64) (Skip, bool) { return sv.applied(k).at(offset) }
 
+// SkippedBelow counts the messages below an offset that a group has passed without consuming them.
+func (sv *Service) SkippedBelow(k Key, offset int64) (n int64) {
+	for _, s := range sv.applied(k) {
+		n += min(s.Count(), max(offset-s.Begin, 0))
+	}
+	return n
+}
+
 // Skips returns all skips of a group in a queue.
 func (sv *Service) Skips(k Key) []Skip { return sv.applied(k) }
 

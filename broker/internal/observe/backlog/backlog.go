@@ -4,6 +4,7 @@
 // failures. The history is kept in memory, and one goroutine, Run, extends it.
 //
 //	backlog.go  the samples
+//	count.go    what a group has done between two samples
 //	history.go  rates and trends
 //	failing.go  the groups that fail nearly everything
 //	facts.go    the input of package verdict
@@ -48,6 +49,19 @@ type Sampler interface {
 	Forget(group string)
 }
 
+// Replica is what the service asks about its broker.
+type Replica interface {
+	// IsCurrent reports whether the replica leads, or follows its master closely. It is called before each
+	// measurement, and never concurrently.
+	IsCurrent() bool
+}
+
+// Skips is the part of account.Service that this package uses.
+type Skips interface {
+	// SkippedBelow counts the messages below an offset that a group has passed without consuming them.
+	SkippedBelow(k brokerapi.GroupQueue, offset int64) int64
+}
+
 // Resets is the part of offset.Service that this package uses.
 type Resets interface {
 	// LastResetMs returns the time of a group's last reset in a topic, or 0.
@@ -66,6 +80,8 @@ type Service struct {
 	ColdReads *coldread.Service
 	Quotas    *quota.Table
 	Resets    Resets
+	Skips     Skips
+	Replica   Replica
 	Samples   Sampler
 
 	mu     sync.Mutex
@@ -75,6 +91,11 @@ type Service struct {
 	surveyed time.Time
 	// completed counts the messages that all groups have completed, including the deleted groups.
 	completed int64
+	// isCurrent is false if the last measurement has found the replica catching up. Such a measurement counts
+	// nothing, because its rates would be those of the copy.
+	isCurrent bool
+	// streaks has the groups whose streak of failures has begun.
+	streaks map[string]*group
 }
 
 // group is what the service remembers of a consumer group.
@@ -82,6 +103,7 @@ type group struct {
 	totals
 	run      session.Run
 	history  history
+	activity activity
 	outcomes outcomes // The broker's counters at the last measurement.
 	// Passing a failed message completes nothing. Passing a rejected one is no success either.
 	uncompleted, unsuccessful unpassed
@@ -90,13 +112,6 @@ type group struct {
 	isLite                    bool // It is bound to a parent of lite topics.
 	topics                    []topicEnds
 	waiting                   []head // The queues that have lag, by topic and id.
-}
-
-// topicEnds holds sums over the queues of a topic.
-type topicEnds struct {
-	name                 string
-	retry                bool
-	end, passed, delayed int64
 }
 
 // head is the oldest unconsumed message of a queue.
@@ -138,6 +153,9 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) recordSamples() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.isCurrent {
+		return
+	}
 	s.Samples.Record(s.surveyed, s.completed, func(yield func(string, samples.Figures) bool) {
 		for name, g := range s.groups {
 			// Only a query that names a group of the system measures it.
@@ -166,6 +184,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 	defer s.mu.Unlock()
 	if s.groups == nil {
 		s.groups = map[string]*group{}
+		s.streaks = map[string]*group{}
 		s.epoch = s.Inspect.Clock.Now()
 		s.surveyed = s.epoch
 	}
@@ -174,9 +193,11 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		_, exists := state.Group(name)
 		if !exists {
 			s.Samples.Forget(name)
+			delete(s.streaks, name)
 		}
 		return !exists
 	})
+	s.isCurrent = s.Replica.IsCurrent()
 	p := s.newPass(only)
 	var configs []*body.SubscriptionGroupConfig
 	if len(only) == 0 {
@@ -213,10 +234,25 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		g.run = s.Inspect.Sessions.LastRun(name)
 		g.isLite = meta.LiteGroupOf(config).Parent != ""
 		s.markResets(name, g.run, positions)
-		completedBefore := g.completed
-		g.update(p.nowMs, positions, p.outcomes[name])
-		s.completed += g.completed - completedBefore
+		g.locate(p.nowMs, positions)
+		if s.isCurrent {
+			s.count(p, name, g, positions)
+		}
 		visit(p, config, g, positions)
+	}
+}
+
+// count updates the totals of a group and of the service.
+func (s *Service) count(p *pass, name string, g *group, positions []position) {
+	completedBefore := g.completed
+	g.update(p.nowMs, positions, p.outcomes[name], func(at *position, offset int64) int64 {
+		return s.Skips.SkippedBelow(brokerapi.GroupQueue{Group: name, Topic: at.Topic, QueueID: at.ID}, offset)
+	})
+	s.completed += g.completed - completedBefore
+	if g.streak.began {
+		s.streaks[name] = g
+	} else {
+		delete(s.streaks, name)
 	}
 }
 
@@ -292,27 +328,15 @@ func appendPositions(list []position, group string, consumed inspect.Consumed) [
 	return list
 }
 
-// update adds the movement since the last measurement, and sets the heads of the positions, which
-// are sorted by topic and queue. A topic that is new to the group, and a move backwards, add nothing.
-func (g *group) update(nowMs int64, positions []position, counters outcomes) {
-	topics := make([]topicEnds, 0, len(g.topics))
-	g.lag = 0
+// locate sets the lag, and the heads of the positions, which are sorted by topic and queue.
+func (g *group) locate(nowMs int64, positions []position) {
 	g.moveHeads(nowMs, positions)
+	g.lag = 0
 	for i := range positions {
-		p := &positions[i]
-		if len(topics) == 0 || topics[len(topics)-1].name != p.Topic {
-			topics = append(topics, topicEnds{name: p.Topic, retry: p.Retry})
-		}
-		t := &topics[len(topics)-1]
-		t.end += p.End
-		t.delayed += p.Delayed
-		t.passed += p.End - p.Lag
-		if !p.Retry {
+		if p := &positions[i]; !p.Retry {
 			g.lag += p.Lag
 		}
 	}
-	g.count(nowMs, topics, counters)
-	g.history.add(nowMs, g.totals)
 }
 
 // usualHeads is the number of heads that moveHeads copies without an allocation.
@@ -356,33 +380,4 @@ func (g *group) moveHeads(nowMs int64, positions []position) {
 
 func (h *head) compareQueue(other *head) int {
 	return cmp.Or(cmp.Compare(h.topic, other.topic), cmp.Compare(h.id, other.id))
-}
-
-func (g *group) count(nowMs int64, topics []topicEnds, counters outcomes) {
-	var passed, left, delayed int64
-	for _, t := range topics {
-		left += t.end - t.passed
-		delayed += t.delayed
-		i, known := slices.BinarySearchFunc(g.topics, t.name, func(a topicEnds, name string) int {
-			return cmp.Compare(a.name, name)
-		})
-		if !known {
-			continue
-		}
-		passed += max(t.passed-g.topics[i].passed, 0)
-		if !t.retry {
-			g.produced += max(t.end-g.topics[i].end, 0)
-		}
-	}
-	added := counters.since(g.outcomes)
-	g.failed += added.failed
-	g.completed += g.uncompleted.deduct(added.failed, passed, left)
-	if g.isLite { // Its position also passes the lite topics to which it does not subscribe.
-		passed = added.liteAcks
-	}
-	// The counters can be newer than a shared survey, so their messages may show only in the next one.
-	unsuccessful := added.failed + added.rejected
-	g.streak.add(nowMs, added, g.unsuccessful.deduct(unsuccessful, passed, left+unsuccessful), left+delayed > 0)
-	g.topics = topics
-	g.outcomes = counters
 }

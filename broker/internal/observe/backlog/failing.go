@@ -80,7 +80,7 @@ func (s *Service) Failing() map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	counts := map[string]int64{}
-	for name, g := range s.groups {
+	for name, g := range s.streaks {
 		if n := g.streak.failing(s.surveyed.Sub(s.epoch).Milliseconds()); n > 0 {
 			counts[name] = n
 		}

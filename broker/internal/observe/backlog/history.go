@@ -46,9 +46,15 @@ func (h history) indexAt(ms int64) (i int) {
 	return i
 }
 
-// rates returns nil if the history is too short.
-func (h history) rates(nowMs int64, now totals) *adminext.Rates {
+// rates covers the last minute, but not the time before start. It returns nil if that is too short.
+func (h history) rates(nowMs int64, start sample, now totals) *adminext.Rates {
+	if len(h) == 0 {
+		return nil
+	}
 	base := h[h.indexAt(nowMs-rateMs)]
+	if start.fromMs > nowMs-rateMs {
+		base = start
+	}
 	elapsedMs := nowMs - min(max(nowMs-rateMs, base.fromMs), base.untilMs)
 	if elapsedMs < sampleMs {
 		return nil
@@ -58,6 +64,7 @@ func (h history) rates(nowMs int64, now totals) *adminext.Rates {
 		Produced:  perSecond(now.produced - base.produced),
 		Completed: perSecond(now.completed - base.completed),
 		Failed:    perSecond(now.failed - base.failed),
+		Early:     elapsedMs < adminext.LateMs,
 	}
 }
 

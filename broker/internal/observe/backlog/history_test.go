@@ -13,7 +13,7 @@ func TestRatesCoverTheLastMinute(t *testing.T) {
 	var h history
 	var now totals
 	h.add(0, now)
-	check.Equal(t, "rates after one sample", h.rates(sampleMs-1, now), nil)
+	check.Equal(t, "rates after one sample", h.rates(sampleMs-1, sample{}, now), nil)
 	nowMs := int64(0)
 	run := func(seconds, produced, passed, failed int64) adminext.Rates {
 		for range seconds {
@@ -22,7 +22,7 @@ func TestRatesCoverTheLastMinute(t *testing.T) {
 			now.completed, now.failed = now.completed+passed-failed, now.failed+failed
 			h.add(nowMs, now)
 		}
-		return *h.rates(nowMs, now)
+		return *h.rates(nowMs, sample{}, now)
 	}
 	check.Equal(t, "idle", run(3600, 0, 0, 0), adminext.Rates{})
 	check.Equal(t, "samples of an idle group", len(h), 1)
@@ -58,7 +58,8 @@ func TestOnlyMovesForwardInKnownTopicsCount(t *testing.T) {
 		{"a reset", []position{at("%RETRY%g", 0, 0), at("a", 0, 112)}, totals{lag: 112, produced: 2, completed: 5}, 0},
 		{"retries", []position{at("%RETRY%g", 1, 3), at("a", 112, 112)}, totals{produced: 2, completed: 118}, 0},
 	} {
-		g.update(int64(i)*1000, step.positions, outcomes{})
+		g.locate(int64(i)*1000, step.positions)
+		g.update(int64(i)*1000, step.positions, outcomes{}, func(*position, int64) int64 { return 0 })
 		check.Equal(t, step.what, g.totals, step.want)
 		check.Equal(t, fmt.Sprint("time without a move after ", step.what), step.positions[0].StillMs, step.stillMs)
 	}
@@ -97,4 +98,35 @@ func TestStreakOfFailures(t *testing.T) {
 		s.add(nowMs, outcomes{}, 0, c.hasWork)
 		check.Equal(t, name, s.failing(nowMs) > 0, c.want)
 	}
+}
+
+func TestSkippedAndExpiredMessagesAreNotCompleted(t *testing.T) {
+	g := &group{}
+	for _, step := range []struct {
+		what                               string
+		low, committed, skipped, completed int64
+	}{
+		{"the first look", 0, 0, 0, 0},
+		{"a start behind 100 messages", 0, 110, 100, 10},
+		{"a reset", 0, 615, 600, 15},
+		{"an expiry", 700, 615, 600, 15},
+		{"a commit after it", 700, 705, 685, 20},
+	} {
+		offset := max(step.low, step.committed)
+		positions := []position{{
+			QueueBacklog: adminext.QueueBacklog{Topic: "T", Offset: offset, Lag: 1000 - offset},
+			Position:     kind.Position{Min: step.low, Committed: step.committed, End: 1000},
+		}}
+		g.update(0, positions, outcomes{}, func(*position, int64) int64 { return step.skipped })
+		check.Equal(t, "completed after "+step.what, g.completed, step.completed)
+	}
+}
+
+func TestTheLastCommitOfAMemberIsNoUnlistedConsumer(t *testing.T) {
+	var a activity
+	a.add(0, true, true, true)
+	a.add(sampleMs, false, true, true)
+	check.Equal(t, "after the member has left", a.unlistedUntilMs, 0)
+	a.add(2*sampleMs, false, true, true)
+	check.Equal(t, "after a further commit", a.unlistedUntilMs, 2*sampleMs+adminext.LateMs)
 }

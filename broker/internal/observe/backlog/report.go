@@ -56,7 +56,8 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 		b.Excused = s.Facts(c, nil, nil).Excuses()
 		b.Automatic = len(query.Groups) > 0 && !s.Inspect.Meta.IsDefinedGroup(c.GroupName)
 		b.Lag = g.lag
-		b.Rates = g.history.rates(p.nowMs, g.totals)
+		b.Rates = g.history.rates(p.nowMs, g.activity.start, g.totals)
+		b.Unlisted = p.nowMs < g.activity.unlistedUntilMs
 		b.Trend = g.history.trend(p.nowMs, g.lag)
 		b.Failing = g.streak.failing(p.nowMs)
 		if query.Queues {

@@ -22,6 +22,9 @@ import (
 // maxGroups keeps the samples below 16 MiB, however large the ledger is.
 const maxGroups = 20_000
 
+// longAgoMs is a time before the reach of all samples.
+const longAgoMs = -2 * adminext.CoarseSpanMs
+
 // Figures holds a lag, and two counts of messages that only grow while their subject exists.
 type Figures struct{ Lag, In, Out int64 }
 
@@ -30,8 +33,8 @@ type Clock interface{ Now() time.Time }
 
 // Replica is what the service reads of its broker.
 type Replica interface {
-	// IsCurrent reports whether the replica leads, or follows its master closely.
-	IsCurrent() bool
+	// FoundedMs returns the Unix time of the broker group's first record, or 0 if that has expired.
+	FoundedMs() int64
 	// Produced counts the messages that the topics of applications have received.
 	Produced() int64
 	// LatencyMs returns adminext.Sample.LatencyMs, or adminext.UnknownFigure.
@@ -50,6 +53,8 @@ type Service struct {
 	latency track // Its Lag holds the latency.
 	groups  map[string]*track
 	leftOut int // The consumer groups of the last round that are not in groups.
+	// absentMs is the last time at which a consumer group that is not in groups is known not to have existed.
+	absentMs int64
 }
 
 // New returns a service without samples. memory is an account of limits.SampleKind.
@@ -58,12 +63,8 @@ func New(clk Clock, replica Replica, memory *limits.Account) *Service {
 }
 
 // Record takes a round that has measured all consumer groups at a time. completed counts the messages of all of them,
-// including the deleted ones. A replica that is catching up records nothing, because its rates would be those of
-// the copy.
+// including the deleted ones.
 func (s *Service) Record(at time.Time, completed int64, groups iter.Seq2[string, Figures]) {
-	if !s.replica.IsCurrent() {
-		return
-	}
 	total := Figures{In: s.replica.Produced(), Out: completed}
 	latencyMs := s.replica.LatencyMs()
 	nowMs := at.Sub(s.epoch).Milliseconds()
@@ -71,6 +72,10 @@ func (s *Service) Record(at time.Time, completed int64, groups iter.Seq2[string,
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.total.fine.begun {
+		s.total.absentMs = s.foundingMs()
+		s.absentMs = s.total.absentMs
+	}
 	s.leftOut = 0
 	recorded := 0
 	for name, figures := range groups {
@@ -81,7 +86,7 @@ func (s *Service) Record(at time.Time, completed int64, groups iter.Seq2[string,
 			continue
 		}
 		if t == nil {
-			t = new(track)
+			t = &track{absentMs: s.absentMs}
 			s.groups[name] = t
 		}
 		t.add(nowMs, figures)
@@ -93,6 +98,18 @@ func (s *Service) Record(at time.Time, completed int64, groups iter.Seq2[string,
 	s.memory.Set(int64(len(s.groups)))
 	s.total.add(nowMs, total)
 	s.latency.add(nowMs, Figures{Lag: latencyMs})
+	if s.leftOut == 0 {
+		s.absentMs = nowMs
+	}
+}
+
+// foundingMs returns when the broker group began, as the service measures times.
+func (s *Service) foundingMs() int64 {
+	foundedMs := s.replica.FoundedMs()
+	if foundedMs == 0 {
+		return longAgoMs
+	}
+	return s.nowMs() - max(s.clock.Now().UnixMilli()-foundedMs, 0)
 }
 
 // Forget drops the samples of a deleted consumer group, so that a new one of its name does not inherit them.
@@ -111,7 +128,7 @@ func (s *Service) OfGroup(name string) adminext.Samples {
 	if t == nil {
 		return adminext.Samples{LeftOut: s.leftOut > 0}
 	}
-	return adminext.Samples{Series: t.series(s.nowMs())}
+	return t.samples(s.nowMs())
 }
 
 // OfBroker returns the samples of all topics and consumer groups together.
@@ -119,13 +136,13 @@ func (s *Service) OfBroker() adminext.Samples {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	nowMs := s.nowMs()
-	all := s.total.series(nowMs)
-	for i, latencies := range s.latency.series(nowMs) { // Both tracks have had the same rounds.
+	all := s.total.samples(nowMs)
+	for i, latencies := range s.latency.samples(nowMs).Series { // Both tracks have had the same rounds.
 		for k, sample := range latencies.Samples {
-			all[i].Samples[k].LatencyMs = sample.Lag
+			all.Series[i].Samples[k].LatencyMs = sample.Lag
 		}
 	}
-	return adminext.Samples{Series: all}
+	return all
 }
 
 // Groups counts the consumer groups that have samples, and those for which the memory is lacking.

@@ -20,7 +20,6 @@ import (
 type rig struct {
 	*Service
 	now      time.Time
-	behind   bool
 	produced int64
 	account  *limits.Account
 }
@@ -34,7 +33,7 @@ func newRig(ledgerBytes int64) *rig {
 }
 
 func (r *rig) Now() time.Time   { return r.now }
-func (r *rig) IsCurrent() bool  { return !r.behind }
+func (r *rig) FoundedMs() int64 { return 0 }
 func (r *rig) Produced() int64  { return r.produced }
 func (r *rig) LatencyMs() int64 { return 7 }
 
@@ -61,10 +60,7 @@ func TestLateRounds(t *testing.T) {
 	f := func(after time.Duration, next Figures, want string) {
 		r := newRig(1 << 30)
 		r.round(0, map[string]Figures{"a": {0, 30, 30}})
-		r.behind = true
-		r.round(after/2, map[string]Figures{"a": {999, 999, 999}})
-		r.behind = false
-		r.round(after/2, map[string]Figures{"a": next})
+		r.round(after, map[string]Figures{"a": next})
 		got := r.OfGroup("a").Series[0].Samples
 		check.Equal(t, fmt.Sprint(after), fmt.Sprint(got[:min(len(got), 3)]), want)
 	}

@@ -47,6 +47,7 @@ type point struct{ lag, in, out packed }
 // of the cost of limits.SampleKind.
 type track struct {
 	seenMs       int64 // The time of the last round.
+	absentMs     int64 // The subject did not exist up to this time.
 	fine, coarse ring
 	finePoints   [adminext.FineSpanMs / adminext.FineStepMs]point
 	coarsePoints [adminext.CoarseSpanMs / adminext.CoarseStepMs]point
@@ -105,15 +106,15 @@ func packRate(messages, elapsedMs int64) packed {
 	return pack(int64(math.Round(float64(messages) * rateSeconds * 1000 / float64(elapsedMs))))
 }
 
-// series returns nil before the first round.
-func (t *track) series(nowMs int64) []adminext.SampleSeries {
+// samples returns no series before the first round.
+func (t *track) samples(nowMs int64) adminext.Samples {
 	if !t.fine.begun {
-		return nil
+		return adminext.Samples{}
 	}
-	return []adminext.SampleSeries{
+	return adminext.Samples{AbsentAgoMs: max(nowMs-t.absentMs, 1), Series: []adminext.SampleSeries{
 		t.fine.series(t.finePoints[:], adminext.FineStepMs, nowMs),
 		t.coarse.series(t.coarsePoints[:], adminext.CoarseStepMs, nowMs),
-	}
+	}}
 }
 
 func (r *ring) series(points []point, stepMs, nowMs int64) adminext.SampleSeries {
