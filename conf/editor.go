@@ -19,6 +19,10 @@ var ErrNotSaved = errors.New("the configuration change was not made, because it 
 // maxUnknownKeys bounds how many unknown keys of one update are reported and checked for typos.
 const maxUnknownKeys = 32
 
+// AwaitsRestartKey is no setting. Under it, Editor.Text lists the keys whose shown value is in force only after a
+// restart, separated by commas. It is absent if there are none.
+const AwaitsRestartKey = "castorAwaitsRestart"
+
 // Editor serves the requests that read and update the configuration of a running process. Unlike
 // Update, it also accepts keys that need a restart or have no effect. It is safe for concurrent
 // use once its fields are set.
@@ -93,10 +97,25 @@ func (e *Editor[T, P]) shownLocked() map[string]string {
 			shown[key] = masked(key, value)
 		}
 	}
+	if waiting := e.awaitingRestartLocked(); len(waiting) > 0 {
+		shown[AwaitsRestartKey] = strings.Join(waiting, ",")
+	}
 	if e.Show != nil {
 		e.Show(shown)
 	}
 	return shown
+}
+
+func (e *Editor[T, P]) awaitingRestartLocked() (names []string) {
+	if len(e.inactive) == 0 {
+		return nil
+	}
+	for _, k := range Keys(P(e.Current.Load())) {
+		if _, isInactive := e.inactive[k.Name]; isInactive {
+			names = append(names, k.Name)
+		}
+	}
+	return names
 }
 
 // Update saves the given properties to the configuration file and applies the hot ones. After an
@@ -251,7 +270,7 @@ func changedProperties(properties []Property, shown map[string]string) []Propert
 		value, isShown := shown[key]
 		unchanged := isShown && value == p.Value
 		stillMasked := IsSecret(key) && p.Value == Mask
-		if unchanged || stillMasked {
+		if unchanged || stillMasked || key == AwaitsRestartKey {
 			continue
 		}
 		changed = append(changed, p)

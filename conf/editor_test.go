@@ -47,6 +47,9 @@ func TestEditorAccepts(t *testing.T) {
 		if !strings.Contains(string(e.Text()), tc.saved) {
 			t.Errorf("%s does not read back", tc.text)
 		}
+		if waits := strings.Contains(string(e.Text()), AwaitsRestartKey); waits != (outcome.AfterRestart != nil) {
+			t.Errorf("%s: that it waits for a restart is shown as %t", tc.text, waits)
+		}
 		if outcome, err = e.Update(e.Text()); err != nil || outcome.Remark() != "" || outcome.Applied != nil {
 			t.Errorf("%s: sending the configuration back: %+v, %v", tc.text, outcome, err)
 		}

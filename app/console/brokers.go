@@ -86,7 +86,7 @@ func (p *page) replicasCell(g status.GroupStatus) cell {
 	if !isComplete {
 		return cell{Text: fmt.Sprint(live, " / ", p.T("Unknown")), Numeric: true}
 	}
-	return cell{Text: fmt.Sprint(live, " / ", len(g.Replicas)), Numeric: true}
+	return cell{Text: fmt.Sprint(live, " / ", len(g.KnownReplicas())), Numeric: true}
 }
 
 // addDebts lists what retiring groups still owe.

@@ -102,7 +102,7 @@ func (p *page) groupBlock(g status.GroupStatus) block {
 	if g.Guarantee != "" {
 		b.Facts = append(b.Facts, fact{"An acknowledgement means", p.sentence(g.Guarantee)})
 	}
-	for _, replica := range g.Replicas {
+	for _, replica := range g.KnownReplicas() {
 		b.Nodes = append(b.Nodes, p.replicaNode(g.Name, replica, confirmOffset))
 	}
 	return b

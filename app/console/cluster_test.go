@@ -2,9 +2,13 @@ package console
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/app/admin/serverconf"
 	"github.com/castor-mq/castor/app/admin/status"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
@@ -63,4 +67,27 @@ func TestOnlyControllersKnowTheNumberOfReplicas(t *testing.T) {
 	check.Equal(t, "without them", (&page{}).replicasCell(g).Text, "1 / Unknown")
 	g.Replicas = []status.ReplicaStatus{{InSync: new(true)}, {InSync: new(false), Error: "down"}}
 	check.Equal(t, "with them", (&page{}).replicasCell(g).Text, "1 / 2")
+}
+
+func TestADepartedReplicaKeepsItsCard(t *testing.T) {
+	g := status.GroupStatus{Replicas: []status.ReplicaStatus{{}}, Departed: []status.ReplicaStatus{{Error: "gone"}}}
+	check.Equal(t, "its role", requestFor("/").groupBlock(g).Nodes[1].Role.Label, "Down")
+}
+
+func TestAProxyIsListedWhereClientsFindIt(t *testing.T) {
+	for listen, want := range map[string]string{":8081": "mq1:8081", "10.0.0.2:8081": "10.0.0.2:8081"} {
+		p := adminext.Proxy{IP: "127.0.0.1", Port: 8081, Listen: listen}
+		check.Equal(t, listen, listProxy(p, "mq1:10911").addr, want)
+	}
+}
+
+func TestASettingThatWaitsForARestartNamesItsServers(t *testing.T) {
+	r := requestFor("/config")
+	r.addSettings(serverconf.Compare(conf.Default[conf.Broker](), []serverconf.Server{
+		{Name: "a", Values: map[string]string{"standbyRoute": "true"}},
+		{Name: "b", Values: map[string]string{"standbyRoute": "true", conf.AwaitsRestartKey: "standbyRoute"}},
+	}), 2)
+	rows := fmt.Sprint(r.Blocks[0].Table.Rows)
+	check.Equal(t, "rows", len(r.Blocks[0].Table.Rows), 1)
+	check.Equal(t, rows, strings.Contains(rows, "All (after a restart of b)"), true)
 }

@@ -16,6 +16,7 @@ import (
 var variationBadges = map[serverconf.Variation]cell{
 	serverconf.Differing: badge(caution, "Differs"), serverconf.Changed: badge(neutral, "Changed"),
 	serverconf.PerServer: badge(neutral, "Per server"), serverconf.AsDefault: {Label: "Default"},
+	serverconf.Pending: badge(caution, "Waits for a restart"),
 }
 
 func showConfiguration(r *request) error {
@@ -74,11 +75,17 @@ func (r *request) addSettings(settings []serverconf.Setting, units map[string]st
 		}
 		shown := func(value string) cell { return r.settingCell(value, units[s.Key]) }
 		for _, value := range slices.Sorted(maps.Keys(s.Servers)) {
-			where := prose(strings.Join(s.Servers[value], ", "))
+			where := strings.Join(s.Servers[value], ", ")
 			if len(s.Servers[value]) == servers {
-				where = cell{Label: "All"}
+				where = r.T("All")
 			}
-			t.add(s.Key, variationBadges[s.Variation], shown(value), where, shown(s.Default))
+			state := variationBadges[s.Variation]
+			if waiting := s.AwaitingRestart[value]; len(waiting) > 0 {
+				where = r.T("%s (after a restart of %s)", where, strings.Join(waiting, ", "))
+			} else if s.Variation == serverconf.Pending {
+				state = variationBadges[serverconf.Differing]
+			}
+			t.add(s.Key, state, shown(value), prose(where), shown(s.Default))
 		}
 	}
 	t.Rows = paged(r, t, "page", t.Rows)

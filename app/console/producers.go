@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -74,15 +75,16 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 }
 
 func (r *request) addProxies(brokers []adminclient.Broker) {
-	latest := map[[2]string]adminext.Proxy{}
+	latest := map[[2]string]listedProxy{}
 	var isApache atomic.Bool
-	for _, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.Proxy, error) {
+	for b, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.Proxy, error) {
 		list, err := r.admin.Proxies(r.ctx, b.Addr)
 		isApache.CompareAndSwap(false, adminclient.Code(err) == code.RequestCodeNotSupported)
 		return list, err
 	}) {
-		for _, p := range list {
-			if key := [2]string{p.Host, proxyAddr(p)}; p.SeenMs >= latest[key].SeenMs {
+		for _, announced := range list {
+			p := listProxy(announced, b.Addr)
+			if key := [2]string{p.Host, p.addr}; p.SeenMs >= latest[key].SeenMs {
 				latest[key] = p
 			}
 		}
@@ -90,13 +92,23 @@ func (r *request) addProxies(brokers []adminclient.Broker) {
 	r.Paused = isApache.Load()
 	t := newTable("Address", "Host", "Version", "Clients (gRPC)", "Connections (remoting)", "Held requests", "Started")
 	t.Empty = "No proxy has reported in the last 15 s."
-	for _, p := range paged(r, t, "proxies", slices.SortedFunc(maps.Values(latest), func(a, b adminext.Proxy) int {
-		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(proxyAddr(a), proxyAddr(b)))
+	for _, p := range paged(r, t, "proxies", slices.SortedFunc(maps.Values(latest), func(a, b listedProxy) int {
+		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.addr, b.addr))
 	})) {
-		t.add(proxyAddr(p), clipped(toCell(p.Host)), clipped(toCell(p.Version)), p.GRPCClients, p.RemotingConnections,
+		t.add(p.addr, clipped(toCell(p.Host)), clipped(toCell(p.Version)), p.GRPCClients, p.RemotingConnections,
 			p.HeldRequests, timeCell(p.StartedMs))
 	}
 	r.add(block{Heading: r.T("Proxies"), Table: t, Note: "Apache's proxies and earlier releases do not report."})
 }
 
-func proxyAddr(p adminext.Proxy) string { return net.JoinHostPort(p.IP, strconv.Itoa(p.Port)) }
+// listedProxy is an announcement with the address at which clients find the proxy.
+type listedProxy struct {
+	adminext.Proxy
+	addr string
+}
+
+// listProxy does not take the address from which a broker has heard the proxy. That is a loopback address if they
+// share a host.
+func listProxy(p adminext.Proxy, broker string) listedProxy {
+	return listedProxy{p, cmp.Or(status.ProxyAddr(&p, broker), p.Listen, net.JoinHostPort(p.IP, strconv.Itoa(p.Port)))}
+}

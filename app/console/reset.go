@@ -92,7 +92,7 @@ func previewReset(r *request) error {
 }
 
 func resetOffsets(r *request) error {
-	const question = "Reset %s in %s? It will skip %d messages and receive %d again."
+	const question = "Reset %s in %s? It will skip %d messages and receive up to %d again."
 	p, err := r.planReset()
 	if err != nil {
 		return err

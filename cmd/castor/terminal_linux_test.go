@@ -101,7 +101,7 @@ func testQuestions(t *testing.T, term *terminal) {
 	term.expect("mqadmin updateTopic -c DefaultCluster -t Orders -r 2"+done, "has 8 read queues")
 	term.expect("\r", "exit=1.")
 	term.expect("castor consume Orders -group billing >/dev/null; "+
-		"mqadmin resetOffsetByTime -g billing -t Orders -s -1h"+done, "skips 0 messages and receives 1 again")
+		"mqadmin resetOffsetByTime -g billing -t Orders -s -1h"+done, "skips 0 messages and receives up to 1 again")
 	term.expect("n\r", "exit=1.")
 	const empty = "mqadmin emptyTopic -c DefaultCluster -t Orders"
 	term.expect(empty+done, "Orders has 1 messages")

@@ -43,6 +43,8 @@ const (
 	PropHandover      = "CASTOR_HANDOVER"
 	PropHandoverDueMs = "CASTOR_HANDOVER_DUE_MS" // It is the due time of a message in an outbox.
 
+	// PropAttempts is described at Attempts.
+	PropAttempts = "CASTOR_ATTEMPTS"
 	// PropUndeliverable marks a dead letter that its consumer's gRPC client could not take.
 	PropUndeliverable = "CASTOR_UNDELIVERABLE"
 
@@ -117,6 +119,7 @@ var Properties = map[string]Property{
 	message.PropOriginMessageID:   {ByClient, Retry},
 	message.PropDLQOriginTopic:    {ByClient, Retry | DeadLetter | Resend},
 	message.PropDLQOriginID:       {ByClient, Retry | DeadLetter | Resend},
+	PropAttempts:                  {ByClient, Retry | DeadLetter | Resend},
 	PropUndeliverable:             {ByClient, Retry | DeadLetter | Resend},
 	message.PropReconsumeTime:     {ByClient, Resend},
 	message.PropMaxReconsumeTimes: {ByClient, Resend},

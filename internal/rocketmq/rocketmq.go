@@ -79,5 +79,9 @@ const RetriedField = "castorRetried"
 // then gets PropUndeliverable.
 const UndeliverableField = "castorUndeliverable"
 
+// AttemptsField says how often the consumer has got a message that a proxy sends back. The dead letter gets
+// PropAttempts if its ReconsumeTimes says otherwise.
+const AttemptsField = "castorAttempts"
+
 // WaitedField holds the milliseconds for which a proxy has been repeating the pop of one receive.
 const WaitedField = "castorWaited"

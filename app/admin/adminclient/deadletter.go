@@ -50,7 +50,7 @@ func (c *Client) ExportDeadLetters(ctx context.Context, spans []Span, w io.Write
 		content, _ := jsonline.ContentOf(packed.Body{Data: out.Body, SysFlag: out.SysFlag}, out.Properties)
 		line := exportedMessage{
 			ID: m.ID(), Topic: m.OriginalTopic(), Broker: m.Broker.Name, Offset: m.Record.QueueOffset(),
-			StoredMs: m.Record.StoreTimestamp(), Attempts: m.Record.ReconsumeTimes(), Flag: m.Record.Flag(),
+			StoredMs: m.Record.StoreTimestamp(), Attempts: rocketmq.Attempts(&m.Record), Flag: m.Record.Flag(),
 			Properties: m.Record.Properties().Map(), Content: content,
 		}
 		if err := encoder.Encode(line); err != nil {

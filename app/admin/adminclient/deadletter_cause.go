@@ -20,7 +20,7 @@ const (
 
 // CauseOf returns the cause of a dead letter. group is nil if it could not be read.
 func CauseOf(m *Message, group *body.SubscriptionGroupConfig) DeadCause {
-	switch attempts := m.Record.ReconsumeTimes(); {
+	switch attempts := rocketmq.Attempts(&m.Record); {
 	case m.Properties[rocketmq.PropUndeliverable] != "":
 		return Undeliverable
 	case group == nil:

@@ -351,6 +351,8 @@ func (p *ResetPlan) Notes() (notes []string) {
 	add(p.MoreRetries, "Not all waiting retries could be counted. They may still be delivered.")
 	add(slices.ContainsFunc(p.Moves, OffsetMove.IsUpperBound),
 		"The numbers are upper bounds, because messages were acknowledged out of order.")
+	add(slices.ContainsFunc(p.Moves, func(m OffsetMove) bool { return m.Replayed() > 0 }),
+		"If the consumer group has a filter, it receives only those of the messages again that match.")
 	add(p.Online, "Members are online, so the numbers change while they consume.")
 	add(p.Online, "A remoting consumer may pause for about half a minute before it follows a reset.")
 	return notes

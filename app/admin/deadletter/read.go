@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -86,7 +87,7 @@ type Letter struct {
 // Describe describes one of the queue's messages.
 func (q *Queue) Describe(m *adminclient.Message) Letter {
 	return Letter{
-		Topic: m.OriginalTopic(), FailedAtMs: m.Record.StoreTimestamp(), Attempts: m.Record.ReconsumeTimes(),
+		Topic: m.OriginalTopic(), FailedAtMs: m.Record.StoreTimestamp(), Attempts: rocketmq.Attempts(&m.Record),
 		State: q.Marks.State(m.Broker.Queue(m.Topic(), m.Record.QueueID()), m.QueueOffset()),
 		Cause: adminclient.CauseOf(m, q.Group),
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/castor-mq/castor/conf"
@@ -38,6 +39,17 @@ func ByValue(servers []Server, key string) map[string][]string {
 	return names
 }
 
+// AwaitingRestart returns the names of the servers on which a value of ByValue is in force only after a restart.
+func AwaitingRestart(servers []Server, key, value string) (names []string) {
+	for _, s := range servers {
+		waits := slices.Contains(strings.Split(s.Values[conf.AwaitsRestartKey], ","), key)
+		if waits && Masked(key, s.Values[key]) == value {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // Largest returns the largest value of a numeric key, or 0 if no server has a positive one.
 func Largest(servers []Server, key string) (largest int64) {
 	for _, s := range servers {
@@ -51,7 +63,8 @@ type Variation int
 
 // The variations, from the most remarkable to the least.
 const (
-	Differing Variation = iota
+	Pending Variation = iota // A server has a value that is in force only after its restart.
+	Differing
 	Changed
 	PerServer
 	AsDefault
@@ -62,6 +75,8 @@ type Setting struct {
 	Key, Default string
 	Variation    Variation
 	Servers      map[string][]string // By value.
+	// AwaitingRestart has those of Servers on which the value is not in force yet.
+	AwaitingRestart map[string][]string
 }
 
 // Compare returns the keys that Castor declares, and others whose values differ, with the most
@@ -86,10 +101,18 @@ func Compare(defaults conf.Component, servers []Server) (list []Setting) {
 			return !has && !isEmptyByDefault
 		})
 		s := Setting{Key: key, Default: fallback, Variation: AsDefault, Servers: ByValue(having, key)}
+		s.AwaitingRestart = map[string][]string{}
+		for value := range s.Servers {
+			if names := AwaitingRestart(having, key, value); len(names) > 0 {
+				s.AwaitingRestart[value] = names
+			}
+		}
 		isUniformAndUnknown := len(s.Servers) == 1 && !declared
 		switch isDefault := len(s.Servers) == 1 && s.Servers[fallback] != nil; {
-		case len(s.Servers) == 0 || isUniformAndUnknown:
+		case len(s.Servers) == 0 || isUniformAndUnknown || key == conf.AwaitsRestartKey:
 			continue
+		case len(s.AwaitingRestart) > 0:
+			s.Variation = Pending
 		case !isDefault && ownKey().MatchString(key):
 			s.Variation = PerServer
 		case len(s.Servers) > 1:

@@ -102,7 +102,7 @@ func (s *survey) assessHosts(st *Status) (hosts []Host) {
 		}
 	}
 	s.addBrokers(set, st)
-	s.addDepartedBrokers(set)
+	s.addDepartedBrokers(set, st)
 	s.addNameServers(set)
 	for _, p := range st.Proxies {
 		// Only castor server names a proxy as the other servers name its host.
@@ -179,7 +179,7 @@ func (s *survey) controllerPart(m ControllerStatus) Part {
 func (s *survey) addBrokers(set hostSet, st *Status) {
 	holders := s.holdersByGroup()
 	for _, g := range st.Groups {
-		for _, r := range g.Replicas {
+		for _, r := range g.KnownReplicas() {
 			if r.Stale {
 				continue
 			}
@@ -218,9 +218,14 @@ func brokerPart(group string, r ReplicaStatus) Part {
 	return p
 }
 
-// addDepartedBrokers adds those that only the name servers remember.
-func (s *survey) addDepartedBrokers(set hostSet) {
+// addDepartedBrokers adds those that only the name servers remember, and that no group of the report has.
+func (s *survey) addDepartedBrokers(set hostSet, st *Status) {
 	var added []string
+	for _, g := range st.Groups {
+		for _, r := range g.Departed {
+			added = append(added, r.Addr)
+		}
+	}
 	for _, health := range s.health {
 		for _, d := range health.Departed {
 			if d.Addr == "" || s.accountsFor(d) || slices.Contains(added, d.Addr) {
@@ -228,8 +233,7 @@ func (s *survey) addDepartedBrokers(set hostSet) {
 			}
 			added = append(added, d.Addr)
 			set.add(adminclient.HostOf(d.Addr), Part{
-				Kind: PartBroker, Addr: d.Addr, Group: d.Name, Health: HealthDown,
-				Detail: "it is no longer registered with the name servers",
+				Kind: PartBroker, Addr: d.Addr, Group: d.Name, Health: HealthDown, Detail: departedDetail,
 			})
 		}
 	}

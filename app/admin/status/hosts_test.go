@@ -102,3 +102,17 @@ func TestAProxyThatDoesNotAnswerIsNotUp(t *testing.T) {
 		check.Equal(t, fmt.Sprintf("%+v", proxy), proxyPart(proxy).Health, want)
 	}
 }
+
+func TestLostReplicasAreDownAlsoWithoutAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched()
+		w.registered = map[int64]string{0: "b1"}
+		w.down = []string{"b2", "b3", "c1", "c2"}
+		w.health.Departed = []routeext.Departure{
+			{Cluster: "C", Name: "g", ID: 2, Addr: "b2"}, {Cluster: "C", Name: "g", ID: 3, Addr: "b3"},
+		}
+		s := w.status(t)
+		check.Equal(t, "replicas", len(s.Groups[0].KnownReplicas()), 3)
+		check.Equal(t, "hosts", describeHost(s, "b2")+" "+describeHost(s, "b3"), "down down")
+	})
+}

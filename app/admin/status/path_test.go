@@ -194,7 +194,7 @@ func TestProxyIsJudgedByItsReportAndItsAnswer(t *testing.T) {
 		{IP: "127.0.0.1", Listen: ":1"}: "b:1", {IP: "127.0.0.1", Listen: "127.0.0.1:1"}: "",
 		{IP: "nat", Listen: "own:1"}: "own:1", {IP: "older"}: "",
 	} {
-		check.Equal(t, "the address of "+p.Listen, proxyAddr(&p, "b:2"), want)
+		check.Equal(t, "the address of "+p.Listen, ProxyAddr(&p, "b:2"), want)
 	}
 }
 

@@ -81,7 +81,7 @@ func (s *survey) knownProxies() (list []*ProxyStatus) {
 			p.InKubernetes = r.Proxy.Transient || p.Pod.Name != ""
 		}
 		if r.Proxy != nil && s.listener() == "" {
-			p.Addr = proxyAddr(r.Proxy, r.broker)
+			p.Addr = ProxyAddr(r.Proxy, r.broker)
 		}
 		list = append(list, p)
 	}
@@ -100,8 +100,8 @@ func (s *survey) groupsOfProxy(name string) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// proxyAddr returns the address at which a tool that reaches the broker may reach the proxy, or "".
-func proxyAddr(p *adminext.Proxy, broker string) string {
+// ProxyAddr returns the address at which a tool that reaches the broker may reach the proxy, or "".
+func ProxyAddr(p *adminext.Proxy, broker string) string {
 	host, port, err := net.SplitHostPort(p.Listen)
 	switch {
 	case err != nil, host != "" && isLoopback(host) && !isLoopback(broker):

@@ -60,6 +60,30 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 	return alive
 }
 
+// departedDetail is the error of a broker that only the name servers remember.
+const departedDetail = "it is no longer registered with the name servers"
+
+// departedReplicas returns GroupStatus.Departed. With controllers, ids change with the roles, so only an address
+// identifies a broker.
+func (s *survey) departedReplicas(g *GroupStatus) (list []ReplicaStatus) {
+	for _, health := range s.health {
+		for _, d := range health.Departed {
+			isSame := func(r ReplicaStatus) bool {
+				hasTakenItsID := !g.ControllerMode && r.ID == d.ID
+				return r.Addr == d.Addr || hasTakenItsID
+			}
+			if d.Name != g.Name || d.Addr == "" || slices.ContainsFunc(slices.Concat(g.Replicas, list), isSame) {
+				continue
+			}
+			list = append(list, ReplicaStatus{
+				ID: d.ID, Addr: d.Addr, Error: departedDetail, Drained: s.isDrained(d.Addr),
+				LogEnd: Unknown, BehindBytes: Unknown, UnconfirmedBytes: Unknown,
+			})
+		}
+	}
+	return list
+}
+
 // byClaimToAddress returns the live replicas before the others, and newer ids before older ones. A
 // replica that has lost its disk leaves its old id behind at the same address.
 func byClaimToAddress(g body.ReplicasInfo) []body.ReplicaIdentity {

@@ -150,6 +150,8 @@ type GroupStatus struct {
 	HeartbeatElection string          `json:"heartbeatElection,omitempty"`
 	ColdStorage       string          `json:"coldStorage,omitempty"`
 	Replicas          []ReplicaStatus `json:"replicas"`
+	// Departed has the brokers that only the name servers remember, while no controller reports the group.
+	Departed []ReplicaStatus `json:"departed,omitempty"`
 	// DefinitionsNotShared is the reason why the group shares no definitions with the others of its cluster.
 	DefinitionsNotShared string `json:"definitionsNotShared,omitempty"`
 	// FailoverAwaitsDrainedHost means that a drained host alone causes FailoverProblem, which is then no
@@ -168,6 +170,9 @@ type GroupStatus struct {
 	// Siblings names the other groups that its master counts as members of the cluster.
 	Siblings []string `json:"-"`
 }
+
+// KnownReplicas returns Replicas and Departed.
+func (g *GroupStatus) KnownReplicas() []ReplicaStatus { return slices.Concat(g.Replicas, g.Departed) }
 
 // ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
 // broker answers, and BehindBytes is Unknown unless its master does too.
@@ -331,6 +336,9 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 			r.RemoveCommand = removeCommand(quorum.QuorumStatus, &g, r)
 		}
 		g.Replicas = append(g.Replicas, r)
+	}
+	if set == nil {
+		g.Departed = s.departedReplicas(&g)
 	}
 	f.findInGroup(name, brokers, master, quorum)
 	slices.SortFunc(g.Replicas, func(a, b ReplicaStatus) int { return cmp.Compare(a.ID, b.ID) })

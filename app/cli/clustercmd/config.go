@@ -103,6 +103,8 @@ type settingValue struct {
 	Unit    string   `json:"unit,omitempty"`
 	Brokers []string `json:"brokers"`
 	Proxy   string   `json:"proxy,omitempty"` // It has the value, if brokers lack the setting.
+	// AwaitsRestart has those of Brokers on which the value is in force only after a restart.
+	AwaitsRestart []string `json:"awaitsRestart,omitempty"`
 }
 
 func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -144,6 +146,9 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 				} else if v.Proxy != "" {
 					brokers = "proxy " + v.Proxy
 				}
+				if len(v.AwaitsRestart) > 0 {
+					brokers += " (after a restart of " + strings.Join(v.AwaitsRestart, ",") + ")"
+				}
 				rows.add(v.Name, v.Value, v.Unit, brokers)
 			}
 			return rows.String()
@@ -163,7 +168,10 @@ func (t *tool) readSetting(
 	var values []settingValue
 	brokers := serverconf.ByValue(servers, name)
 	for _, value := range sortedKeys(brokers) {
-		values = append(values, settingValue{name, value, unit, slices.Sorted(slices.Values(brokers[value])), ""})
+		values = append(values, settingValue{
+			Name: name, Value: value, Unit: unit, Brokers: slices.Sorted(slices.Values(brokers[value])),
+			AwaitsRestart: slices.Sorted(slices.Values(serverconf.AwaitingRestart(servers, name, value))),
+		})
 	}
 	return values, nil
 }

@@ -54,7 +54,7 @@ func (t *tool) proxyValues(
 		if p.MaxMessageSize == 0 {
 			t.noteGap(fmt.Errorf("the proxy %q does not tell its settings", p.Name()))
 		} else {
-			values = append(values, settingValue{name, value, unit, []string{}, p.Name()})
+			values = append(values, settingValue{name, value, unit, []string{}, p.Name(), nil})
 		}
 	}
 	return values, nil

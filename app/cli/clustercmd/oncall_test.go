@@ -70,7 +70,7 @@ func TestReset(t *testing.T) {
 		d.expect(reset+"-to -5s -dry-run", 0, "would skip 1 message and repeat 1", "^a 0 2 1 0 1$", "-no-skip")
 		d.expect(reset+"-to earliest -dry-run -json", 0, `^ "repeated": 2`, `"dryRun": true`)
 		d.expect("consumer show G", 0, "^Lag: 2$")
-		d.expect(reset+"-to -5s -no-skip", 0, "skips 0 messages and repeats 1", "-topic T -undo")
+		d.expect(reset+"-to -5s -no-skip", 0, "skips 0 messages and repeats 1", "has a filter", "-topic T -undo")
 		d.expect("consumer show G", 0, "^Lag: 3$")
 		d.expect(reset+"-undo", 0, "skips 1 message ")
 		d.expect(reset+"-to latest -yes", 0, "skips 2 messages", "castor missed list G")

@@ -118,7 +118,7 @@ func resetLoss(t *tool) string {
 	}
 	t.terms.StateReset(t.agreedReset)
 	skipped, replayed := adminclient.SumMoves(t.agreedReset.Moves)
-	return fmt.Sprintf("%s. It skips %d messages and receives %d again.", text, skipped, replayed)
+	return fmt.Sprintf("%s. It skips %d messages and receives up to %d again.", text, skipped, replayed)
 }
 
 func cleanBrokerMetadataLoss(t *tool) string {

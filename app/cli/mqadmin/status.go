@@ -152,7 +152,7 @@ func (t *tool) printFindings(s *status.Status) {
 	}
 	for _, g := range s.Groups {
 		t.printf("%s (%s)\n", oneLine(g.Name), oneLine(cmp.Or(g.Cluster, "not registered")))
-		for _, r := range g.Replicas {
+		for _, r := range g.KnownReplicas() {
 			t.printReplicaStatus(r, g.ControllerMode)
 		}
 		t.printNote("address for clients", cmp.Or(g.AddressProblem.Text, g.Address))

@@ -102,6 +102,8 @@ type SendBackRequest struct {
 	Retried bool
 	// Undeliverable means that the consumer's client could not take the message.
 	Undeliverable bool
+	// Attempts is how often the consumer has got the message, or 0 if only the message tells.
+	Attempts int32
 }
 
 // Recaller takes back timer messages.

@@ -71,6 +71,9 @@ func (s *Service) SendBack(
 		d.Properties = message.AppendProp(d.Properties, rocketmq.PropUndeliverable, "true")
 	}
 	d.ReconsumeTimes++
+	if dead && req.Attempts > 0 && req.Attempts != d.ReconsumeTimes {
+		d.Properties = message.AppendProp(d.Properties, rocketmq.PropAttempts, strconv.Itoa(int(req.Attempts)))
+	}
 	// The count of attempts was supplied by a client and may be negative.
 	level := cmp.Or(int(req.DelayLevel), max(1, firstRetryLevel+int(v.ReconsumeTimes())))
 	if !dead {

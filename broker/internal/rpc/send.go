@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -132,6 +133,11 @@ func (x *SendHandlers) SendBack(r *remoting.Request, h *header.ConsumerSendMsgBa
 	}
 	_, req.Retried = r.Ext(rocketmq.RetriedField)
 	_, req.Undeliverable = r.Ext(rocketmq.UndeliverableField)
+	if text, ok := r.Ext(rocketmq.AttemptsField); ok {
+		if n, err := strconv.ParseInt(text, 10, 32); err == nil { // It only informs, so a wrong one is left out.
+			req.Attempts = int32(n)
+		}
+	}
 	ticket := r.Park()
 	err := x.Producer.SendBack(x.Call(r), req, brokerapi.CompletionFunc[struct{}](func(_ *struct{}, err error) {
 		rc, remark := responseCode(err)

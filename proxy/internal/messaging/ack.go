@@ -3,6 +3,7 @@ package messaging
 import (
 	"cmp"
 	"errors"
+	"strconv"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -84,7 +85,7 @@ func (s *Service) forwardToDeadLetters(c *call, req *mqv2.ForwardMessageToDeadLe
 	l := namedLease(req.Group, req.Topic, req.ReceiptHandle, req.GetLiteTopic())
 	client := s.findSession(c)
 	client.stopRenewal(l)
-	err := s.deadLetter(c, l)
+	err := s.deadLetter(c, l, rocketmq.AttemptsField, strconv.Itoa(int(req.DeliveryAttempt)))
 	client.unmarkAfter(err, c, l)
 	return &mqv2.ForwardMessageToDeadLetterQueueResponse{Status: statusOK}, err
 }

@@ -264,7 +264,7 @@ func (s *Service) sift(c *call, p *popRequest, list []convert.Delivery) (kept []
 
 // giveUp makes a dead letter of a message that has had its attempts.
 func (s *Service) giveUp(c *call, p *popRequest, d *convert.Delivery) error {
-	fields := []string{rocketmq.RetriedField, "true"}
+	fields := []string{rocketmq.RetriedField, "true", rocketmq.AttemptsField, strconv.Itoa(int(d.Retries))}
 	if s.isRefused(p, d) {
 		fields = append(fields, rocketmq.UndeliverableField, "true")
 	}

@@ -58,7 +58,7 @@ func TestAMessageThatTheClientCannotTakeBecomesADeadLetter(t *testing.T) {
 		c.A.On(code.PopMessage, popped(record(1), tooLarge(2, 3)))
 		c.A.On(code.ViewMessageByID, fake.Answer(nil, tooLarge(2, 3)))
 		c.open(receive, "$G $Q").delivers(1)
-		c.A.One(code.ConsumerSendMsgBack, "offset=200", "delayLevel=-1", "castorUndeliverable=true")
+		c.A.One(code.ConsumerSendMsgBack, "offset=200", "delayLevel=-1", "castorUndeliverable=true", "castorAttempts=3")
 	})
 }
 

@@ -50,6 +50,7 @@ var (
 	unconfirmedSend    = listed("A send that cannot be confirmed gets `SERVICE_NOT_AVAILABLE`")
 	pendingReset       = listed("A reset is pending [until a consumer has followed it]")
 	claimedOrigin      = listed("adds `CASTOR_GROUP` or `CASTOR_CLAIMED` to some retries and dead letters")
+	countedAttempts    = listed("Adds `CASTOR_ATTEMPTS` to some dead letters of gRPC consumers")
 	sparedAck          = listed("Stops the count of an acknowledged message that an ordered batch repeats")
 	sparedPostponement = listed("Counts no retry for a message that is put off")
 	endedSubscription  = listed("Delivers nothing of a lite topic once its consumer has unsubscribed")
@@ -68,6 +69,8 @@ func (s *side) isListed(name string, properties map[string]string) bool {
 		return !s.allows(deadLetterOrigin)
 	case name == "CASTOR_GROUP", name == "CASTOR_CLAIMED":
 		return !s.allows(claimedOrigin)
+	case name == "CASTOR_ATTEMPTS":
+		return !s.allows(countedAttempts)
 	case isDead && isDestination, properties["DELAY"] == "0" && (name == "DELAY" || name == "TIMER_DELIVER_MS"):
 		return s.allows(undelayedLetter)
 	case name == "CASTOR_OWNER", isDestination && properties["TRAN_MSG"] != "" && properties["DELAY"] == "":

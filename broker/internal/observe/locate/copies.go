@@ -208,7 +208,7 @@ func (x *search) read(position int64) (_ *record, err error) {
 
 // examine adds to the description of a record what only the broker knows.
 func (x *search) examine(v *message.View) (*record, error) {
-	r := describe(v)
+	r := describe(v, x.Meta)
 	// A Java client that sends a retry itself names the topic without its namespace.
 	if namespace, _, ok := strings.Cut(r.group, "%"); ok && !slices.Contains(x.readersOf(r.topic), r.group) {
 		if full := namespace + "%" + r.topic; slices.Contains(x.readersOf(full), r.group) {

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/keywalk"
 )
@@ -42,7 +43,7 @@ type record struct {
 	lmqs          map[string]int64 // The record's offsets in light message queues.
 }
 
-func describe(v *message.View) *record {
+func describe(v *message.View, catalog *meta.Catalog) *record {
 	r := &record{
 		Place: adminext.Place{
 			StoredIn: string(v.Topic()), QueueID: v.QueueID(), Offset: v.QueueOffset(), Position: v.PhyOffset(),
@@ -58,7 +59,10 @@ func describe(v *message.View) *record {
 	if r.StoredIn == rocketmq.OutboxTopic || rocketmq.TopicIs(r.StoredIn, rocketmq.Staging) {
 		r.destination = cmp.Or(r.prop(message.PropRealTopic), r.StoredIn)
 	}
-	r.topic, r.group = r.origin()
+	r.topic, r.group = r.origin(catalog)
+	if r.isDeadLetter() {
+		r.retries = int64(rocketmq.Attempts(v))
+	}
 	r.id = cmp.Or(r.prop(message.PropUniqueKey), r.prop(message.PropOriginMessageID), offsetID(v))
 	if _, position, err := message.ParseID(r.prop(message.PropOriginMessageID)); err == nil {
 		r.firstPosition = position
@@ -78,8 +82,14 @@ func (r *record) heldBack() bool { return r.outbound || r.destination != r.Store
 
 // origin returns the topic that the producer sent the message to and, for a retry or a dead letter,
 // the consumer group.
-func (r *record) origin() (topic, group string) {
+func (r *record) origin(catalog *meta.Catalog) (topic, group string) {
 	owner := rocketmq.OwnerOf(r.destination, r.props, "")
+	if owner.Guessed { // An operator's resend to a POP retry topic names no group.
+		if groups := catalog.RetryOwners(owner.Group); len(groups) > 0 {
+			_, topic = receipt.SplitTopic(groups[0], r.destination)
+			return topic, groups[0]
+		}
+	}
 	if owner.Origin == "" { // A producer has sent it there, even if that is the topic of a group.
 		return r.destination, ""
 	}

@@ -296,7 +296,7 @@ def recover(shop: Shop, b: Browser) -> None:
         b.expect(f"Skipped {skipped} Replayed {replayed}")
         b.screenshot("reset")
         b.press("Reset offsets")
-        b.expect(f"skip {skipped} messages and receive {replayed} again")
+        b.expect(f"skip {skipped} messages and receive up to {replayed} again")
         b.press("Reset offsets")
         b.expect("Done")
 
