@@ -1,12 +1,14 @@
 package controller
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
 	"go.etcd.io/raft/v3"
 
 	"github.com/castor-mq/castor/internal/identity"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -16,6 +18,18 @@ type scrape struct {
 	server *Server
 	status Status
 	groups []*Group
+	// live counts by name the replicas of a group that some controller hears from.
+	live      map[string]int
+	elections []adminext.Election
+}
+
+func (s *Server) newScrape(x *telemetry.Export) *scrape {
+	read := &scrape{Export: x, server: s, status: s.Status(), groups: s.groups(), elections: s.history.all()}
+	read.live = make(map[string]int, len(read.groups))
+	for _, g := range read.groups {
+		read.live[g.Name] = s.countLiveReplicas(g)
+	}
+	return read
 }
 
 type metric = telemetry.Metric[*scrape]
@@ -31,8 +45,8 @@ var metricTable = telemetry.Table[*scrape]{
 		func(s *scrape) { s.Add(float64(s.server.store.file.Size())) }),
 	telemetry.GaugeOf("rocketmq_controller_disk_used_ratio", "Used part of the partition of the quorum's file.",
 		[]string{"path"}, func(s *scrape) {
-			if health := s.server.health(&s.status); health.DiskRatio != nil {
-				s.Add(*health.DiskRatio, health.StorePath)
+			if ratio := s.server.diskRatio.Load(); ratio != nil {
+				s.Add(*ratio, s.server.cfg.Load().ControllerStorePath)
 			}
 		}),
 	telemetry.GaugeOf("rocketmq_controller_role",
@@ -50,8 +64,7 @@ var metricTable = telemetry.Table[*scrape]{
 		func(s *scrape) { s.Add(float64(s.status.Level)) }),
 	telemetry.GaugeOf("rocketmq_controller_host_masters", "Masters on a host that has replicas.", []string{"host"},
 		func(s *scrape) {
-			var masters map[string]int
-			s.server.node.view(func(st *State) { masters = mastersByHost(st) })
+			masters := mastersByHost(slices.Values(s.groups))
 			for _, host := range slices.Sorted(maps.Keys(masters)) {
 				s.Add(float64(masters[host]), host)
 			}
@@ -62,33 +75,36 @@ var metricTable = telemetry.Table[*scrape]{
 	telemetry.GaugeOf("rocketmq_controller_twin_replicas",
 		"1 for each replica that two brokers have claimed to be, until that is dismissed.", []string{"other"},
 		func(s *scrape) { s.server.conflicts.Export(identity.Twin, s.Add) }),
-	perGroup("active_broker_num", "Brokers that some controller hears from.", (*Server).countLiveReplicas),
+	perGroup("active_broker_num", "Brokers that some controller hears from.",
+		func(s *scrape, g *Group) float64 { return float64(s.live[g.Name]) }),
 	perGroup("rocketmq_controller_replicas", "Registered replicas, live or not, without learners.",
-		func(_ *Server, g *Group) float64 { return float64(g.size()) }),
+		func(_ *scrape, g *Group) float64 { return float64(g.size()) }),
 	perGroup("rocketmq_controller_sync_state_set_size", "Replicas in sync.",
-		func(_ *Server, g *Group) float64 { return float64(len(g.SyncStateSet)) }),
+		func(_ *scrape, g *Group) float64 { return float64(len(g.SyncStateSet)) }),
 	perGroup("rocketmq_controller_sync_state_set_zones", "Zones with a replica in sync; 0 without brokerZone.",
-		func(_ *Server, g *Group) float64 { return float64(g.countZones(g.SyncStateSet)) }),
+		func(_ *scrape, g *Group) float64 { return float64(g.countZones(g.SyncStateSet)) }),
 	perGroup("rocketmq_controller_master_epoch", "Master epoch.",
-		func(_ *Server, g *Group) float64 { return float64(g.MasterEpoch) }),
+		func(_ *scrape, g *Group) float64 { return float64(g.MasterEpoch) }),
 	perGroup("rocketmq_controller_unclean_elections",
 		"This controller's elections of the last hour that may have lost messages without an operator's consent.",
-		func(s *Server, g *Group) float64 { return float64(s.history.countUnclean(s.clock.NowMs(), g)) }),
+		func(s *scrape, g *Group) float64 {
+			return float64(adminext.CountUnclean(s.elections, g.Name, s.server.clock.NowMs()))
+		}),
 	perGroup("rocketmq_controller_master_id", "Broker id of the master, or 0 if there is none.",
-		func(_ *Server, g *Group) float64 { return float64(g.Master) }),
+		func(_ *scrape, g *Group) float64 { return float64(g.Master) }),
 	perGroup("rocketmq_controller_group_format_level", "Format level of the broker group.",
-		func(_ *Server, g *Group) float64 { return float64(g.level()) }),
+		func(_ *scrape, g *Group) float64 { return float64(g.level()) }),
 }
 
-func perGroup(name, help string, value func(*Server, *Group) float64) metric {
+func perGroup(name, help string, value func(*scrape, *Group) float64) metric {
 	return telemetry.GaugeOf(name, help, []string{"cluster", "broker_set"}, func(s *scrape) {
 		for _, g := range s.groups {
-			s.Add(value(s.server, g), g.Cluster, g.Name)
+			s.Add(value(s, g), g.Cluster, g.Name)
 		}
 	})
 }
 
-func (s *Server) countLiveReplicas(g *Group) (n float64) {
+func (s *Server) countLiveReplicas(g *Group) (n int) {
 	now := s.clock.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,10 +131,7 @@ func javaRole(st *Status) float64 {
 
 // groups returns all groups in the order of their names.
 func (s *Server) groups() (all []*Group) {
-	s.node.view(func(st *State) {
-		for _, name := range st.Names() {
-			all = append(all, st.Group(name))
-		}
-	})
+	s.node.view(func(st *State) { all = slices.Collect(maps.Values(st.groups)) })
+	slices.SortFunc(all, func(a, b *Group) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
@@ -32,11 +33,11 @@ func (h *electionHistory) record(nowMs int64, g *Group, e *Election) {
 	})
 }
 
-// countUnclean returns the number of a group's elections that raise an alert.
-func (h *electionHistory) countUnclean(nowMs int64, g *Group) int {
+// all returns the elections, oldest first. record changes none of them, so they need no copy.
+func (h *electionHistory) all() []adminext.Election {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return adminext.CountUnclean(h.list, g.Name, nowMs)
+	return slices.Clip(h.list)
 }
 
 func (s *Server) recentElections(r *remoting.Request) error {

@@ -80,7 +80,7 @@ func newMetrics(s *Server, self Member, guest *telemetry.Guest) (*metrics, error
 	registry.MustRegister(m.requests, m.appends, m.elections, m.strangers)
 	endpoint.Attach(telemetry.Source{Ready: s.ready, TLS: s.tls.Server, Collect: func(x *telemetry.Export) {
 		x.Gather(registry, x.Labels)
-		metricTable.Write(x, x.Labels, &scrape{x, s, s.Status(), s.groups()})
+		metricTable.Write(x, x.Labels, s.newScrape(x))
 	}, Reload: s.tls.Reload})
 	return m, nil
 }

@@ -42,7 +42,7 @@ type expectedMaster struct {
 
 // mastersLocked counts the masters of each host, with the expected ones.
 func (s *Server) mastersLocked(st *State, now time.Time) map[string]int {
-	masters := mastersByHost(st)
+	masters := mastersByHost(maps.Values(st.groups))
 	for name, e := range s.expected {
 		if g := st.Group(name); g == nil || now.After(e.until) || g.Replicas[g.Master].host() == e.host {
 			delete(s.expected, name)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -551,7 +552,7 @@ func TestElectionThatMayLoseMessagesIsReported(t *testing.T) {
 		var history electionHistory
 		result := s.apply(s.tally().next())
 		history.record(0, result.Group, result.Election)
-		check.Equal(t, name, history.countUnclean(0, s.group()), c.want)
+		check.Equal(t, name, adminext.CountUnclean(history.all(), s.group().Name, 0), c.want)
 	}
 }
 

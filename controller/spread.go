@@ -2,6 +2,7 @@ package controller
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"net"
 	"slices"
@@ -21,9 +22,9 @@ func (r Replica) host() string {
 }
 
 // mastersByHost counts the masters of each host that has a replica which could be elected.
-func mastersByHost(s *State) map[string]int {
+func mastersByHost(groups iter.Seq[*Group]) map[string]int {
 	masters := map[string]int{}
-	for _, g := range s.groups {
+	for g := range groups {
 		for id, r := range g.Replicas {
 			if id == g.Master {
 				masters[r.host()]++
@@ -112,7 +113,7 @@ type spread struct {
 }
 
 func newSpread(s *State, l *Liveness, tried map[Broker]time.Time, now time.Time) *spread {
-	p := &spread{masters: mastersByHost(s), fixed: map[string]string{}}
+	p := &spread{masters: mastersByHost(maps.Values(s.groups)), fixed: map[string]string{}}
 	for _, name := range s.Names() {
 		g := s.groups[name]
 		m, obstacle := newMovable(g, Ballot(g, l, now).Alive, tried)

@@ -19,6 +19,9 @@ import (
 type scrape struct {
 	*telemetry.Export
 	*Server
+	// These are the connections of gRPC clients, and the bytes of their incomplete requests.
+	grpcConns    int
+	partialBytes int64
 }
 
 var (
@@ -35,9 +38,9 @@ var (
 var metricTable = telemetry.Table[scrape]{
 	telemetry.GaugeOf("rocketmq_proxy_up", "Always 1.", nil, func(s scrape) { s.Add(1) }),
 	telemetry.GaugeOf("rocketmq_proxy_connections", "Connections of clients.", []string{"protocol"}, func(s scrape) {
-		conns, _ := s.messaging.Transport.Usage()
-		s.Add(float64(conns), "grpc")
-		s.Add(float64(len(s.remoting.Conns())), "remoting")
+		s.Add(float64(s.grpcConns), "grpc")
+		conns, _ := s.remoting.CountConns()
+		s.Add(float64(conns), "remoting")
 	}),
 	telemetry.GaugeOf("rocketmq_proxy_grpc_clients", "Open telemetry streams.", nil,
 		func(s scrape) { s.Add(float64(s.messaging.Clients())) }),
@@ -47,8 +50,7 @@ var metricTable = telemetry.Table[scrape]{
 		func(s scrape) { s.Add(float64(s.messaging.Leases.Used())) }),
 	telemetry.GaugeOf("rocketmq_proxy_buffer_bytes", "Memory that proxyBufferBytes limits.", []string{"buffer"},
 		func(s scrape) {
-			_, partial := s.messaging.Transport.Usage()
-			s.Add(float64(partial), "partial")
+			s.Add(float64(s.partialBytes), "partial")
 			s.Add(float64(s.messaging.Requests.Used()), "requests")
 			s.Add(float64(s.messaging.Unread.Used()), "unread")
 		}),
@@ -134,6 +136,8 @@ func openEndpoint(cfg *conf.Proxy, log *zap.Logger) (*telemetry.Endpoint, error)
 }
 
 func (s *Server) collect(x *telemetry.Export) {
-	metricTable.Write(x, x.Labels, scrape{x, s})
+	read := scrape{Export: x, Server: s}
+	read.grpcConns, read.partialBytes = s.messaging.Transport.Usage()
+	metricTable.Write(x, x.Labels, read)
 	x.Gather(s.counters.registry, x.Labels)
 }

@@ -273,7 +273,8 @@ func (s *Server) announce(ctx context.Context) error {
 			p.NotReady = err.Error()
 		}
 		p.GRPCClients = int64(s.messaging.Clients())
-		p.RemotingConnections = int64(len(s.remoting.Conns()))
+		conns, _ := s.remoting.CountConns()
+		p.RemotingConnections = int64(conns)
 		p.HeldRequests = s.cluster.Held.Load()
 		return p
 	})

@@ -113,6 +113,7 @@ type Server struct {
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
+	relayed int                       // of conns
 	opening map[net.Conn]*limits.Conn // accepted, and not yet in conns
 	shaking map[net.Conn]struct{}     // those of opening that have begun a TLS handshake
 	stopped bool
@@ -245,6 +246,13 @@ func (s *Server) Run(ctx context.Context) error {
 	s.live.Wait()
 	s.senders.Wait()
 	return err
+}
+
+// CountConns counts the open connections, and those of them that are Relayed.
+func (s *Server) CountConns() (all, relayed int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.conns), s.relayed
 }
 
 // Conns returns the open connections.
@@ -385,6 +393,9 @@ func (s *Server) add(c *Conn, nc net.Conn) bool {
 	}
 	s.room.Assign(&c.inRoom, c.entry.Owner())
 	s.conns[c] = struct{}{}
+	if c.relayed {
+		s.relayed++
+	}
 	s.live.Add(1)
 	return true
 }
@@ -393,6 +404,9 @@ func (s *Server) add(c *Conn, nc net.Conn) bool {
 func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
+	if c.relayed {
+		s.relayed--
+	}
 	s.mu.Unlock()
 	s.release(c.entry)
 	_ = panics.Contain(s.log, c.onClosed) // The connection has ended anyway.

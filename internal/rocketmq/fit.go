@@ -18,7 +18,10 @@ var notes = [][]string{
 		message.PropWait, message.PropTraceOn, message.PropMsgRegion, message.PropCluster, PropMinOffset, PropMaxOffset,
 		"CONSUME_START_TIME", PropTimerEnqueueMs, PropTimerDequeueMs, PropTimerRollTimes,
 	},
-	{message.PropDLQOriginID, message.PropReconsumeTime, message.PropMaxReconsumeTimes, PropUndeliverable, PropAttempts},
+	{
+		message.PropDLQOriginID, message.PropReconsumeTime, message.PropMaxReconsumeTimes, PropUndeliverable,
+		PropAttempts,
+	},
 	{message.PropOriginMessageID, message.PropDLQOriginTopic},
 }
 

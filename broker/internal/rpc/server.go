@@ -172,11 +172,7 @@ func (s *Server) Drain() {
 
 // Relayed counts the connections that arrive through another broker's port keeper.
 func (s *Server) Relayed() (n int) {
-	for _, c := range s.listeners[0].Conns() {
-		if c.Relayed() {
-			n++
-		}
-	}
+	_, n = s.listeners[0].CountConns()
 	return n
 }
 

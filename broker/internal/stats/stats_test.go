@@ -2,6 +2,7 @@ package stats
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -133,7 +134,7 @@ func TestRowsAreBounded(t *testing.T) {
 	for i := range limit + 100 {
 		s.Pulled("g", fmt.Sprint("t", i), 1, 1)
 	}
-	if n := len(s.groups.snapshot()); n != limit {
+	if n := len(maps.Collect(s.groups.snapshot())); n != limit {
 		t.Errorf("%d rows, want %d", n, limit)
 	}
 	if n := s.groups.dropped.Load(); n != 100 {
@@ -144,7 +145,7 @@ func TestRowsAreBounded(t *testing.T) {
 	}
 	s.ForgetTopic("t0")
 	s.ForgetGroup("g")
-	if n := len(s.groups.snapshot()); n != 0 {
+	if n := len(maps.Collect(s.groups.snapshot())); n != 0 {
 		t.Errorf("%d rows of a forgotten group", n)
 	}
 }

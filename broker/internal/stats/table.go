@@ -1,7 +1,9 @@
 package stats
 
 import (
+	"iter"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -14,8 +16,15 @@ type table[K comparable, V any] struct {
 
 	mu  sync.RWMutex
 	all map[K]*V
+	// list has the same rows. Its elements never change, so a reader needs the lock only to get the slice.
+	list []tableRow[K, V]
 
 	dropped atomic.Int64 // counts that went to overflow
+}
+
+type tableRow[K comparable, V any] struct {
+	key   K
+	value *V
 }
 
 // maxRows bounds a table. It equals the default of Java's metricsOtelCardinalityLimit.
@@ -42,7 +51,9 @@ func (r *table[K, V]) row(k K) *V {
 		r.all = map[K]*V{}
 	}
 	v = new(V)
-	r.all[r.clone(k)] = v
+	key := r.clone(k)
+	r.all[key] = v
+	r.list = append(r.list, tableRow[K, V]{key, v})
 	return v
 }
 
@@ -53,10 +64,18 @@ func (r *table[K, V]) get(k K) *V {
 	return r.all[k]
 }
 
-func (r *table[K, V]) snapshot() map[K]*V {
+// snapshot returns the present rows. Their loop holds no lock.
+func (r *table[K, V]) snapshot() iter.Seq2[K, *V] {
 	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return maps.Clone(r.all)
+	list := r.list
+	r.mu.RUnlock()
+	return func(yield func(K, *V) bool) {
+		for _, row := range list {
+			if !yield(row.key, row.value) {
+				return
+			}
+		}
+	}
 }
 
 // forget deletes the rows whose keys match.
@@ -64,4 +83,7 @@ func (r *table[K, V]) forget(match func(K) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.all, func(k K, _ *V) bool { return match(k) })
+	if len(r.all) < len(r.list) {
+		r.list = slices.DeleteFunc(slices.Clone(r.list), func(row tableRow[K, V]) bool { return match(row.key) })
+	}
 }

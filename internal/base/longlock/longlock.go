@@ -1,4 +1,5 @@
-// Package longlock has a mutex that may be held while waiting for the network or a timer.
+// Package longlock has a mutex that may be held while waiting for the network or a timer, and a
+// walk through a large table that holds its lock only briefly.
 //
 // Time in a testing/synctest bubble stands still while a goroutine waits for a sync.Mutex. If the
 // holder waits for time to pass, as for the confirmation of a record, a simulation hangs.

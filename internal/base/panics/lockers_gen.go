@@ -155,7 +155,7 @@ var lockers = map[string][]string{
 		"BeginTerm", "New", "tick",
 	},
 	"broker/internal/consume/pop/report.go": {
-		"Counts", "Delivery", "Gauges", "Leased", "OldestLease", "Progress",
+		"Delivery", "Gauges", "Leased", "OldestLease", "Progress",
 	},
 	"broker/internal/consume/pop/request.go": {
 		"Propose", "Settle",
@@ -221,7 +221,7 @@ var lockers = map[string][]string{
 		"NoteRead", "NoteWait", "askStrategy", "askStrategy.func", "beginFirstTrials", "countAsReadingLocked.func", "setMaster",
 	},
 	"broker/internal/consume/session/registry.go": {
-		"AllSubscribers", "ConsumerGroups", "Consumers", "Group", "Len", "MemberID", "Membership", "Producer", "ProducerGroups", "Producers", "Subscribers",
+		"AllSubscribers", "Consumers", "Group", "Len", "MemberID", "Membership", "Producer", "Producers", "Subscribers",
 	},
 	"broker/internal/consume/session/reset.go": {
 		"MayReconnect",
@@ -410,7 +410,7 @@ var lockers = map[string][]string{
 		"attemptRecall",
 	},
 	"broker/internal/kinds/timer/report.go": {
-		"ForgetTopic", "Pending", "Traffic", "sample",
+		"ForgetTopic", "Pending", "sample",
 	},
 	"broker/internal/kinds/timer/roll.go": {
 		"rollBatch",
@@ -806,7 +806,7 @@ var lockers = map[string][]string{
 		"countLiveReplicas",
 	},
 	"controller/history.go": {
-		"countUnclean", "recentElections", "record",
+		"all", "recentElections", "record",
 	},
 	"controller/node.go": {
 		"view",
@@ -882,6 +882,9 @@ var lockers = map[string][]string{
 	},
 	"internal/base/limits/refusals.go": {
 		"Add", "Count",
+	},
+	"internal/base/longlock/walk.go": {
+		"Walk.func",
 	},
 	"internal/base/tablefile/file.go": {
 		"Close", "Discard", "Ignore", "IsOpen", "Replace", "View", "swap", "write",
@@ -1070,7 +1073,7 @@ var lockers = map[string][]string{
 		"startPollers",
 	},
 	"remoting/server.go": {
-		"Conns", "Run", "abandon", "abandonUnlessServed", "add", "markBuffered", "markShaking", "register", "remove",
+		"Conns", "CountConns", "Run", "abandon", "abandonUnlessServed", "add", "markBuffered", "markShaking", "register", "remove",
 	},
 	"remoting/tls_nonblocking.go": {
 		"Write", "busy", "collect", "sendBacklog", "sendCollected", "wait",

@@ -1,13 +1,16 @@
 package pop
 
 import (
+	"maps"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/base/longlock"
 )
 
 type groupTopic struct{ group, topic string }
@@ -63,13 +66,12 @@ func (s *State) countLocked(op *lease.Op, before lease.Progress) {
 }
 
 // Counts returns the totals of all groups and topics.
-func (s *Service) Counts() (list []Counts) {
-	s.State.mu.Lock()
-	defer s.State.mu.Unlock()
-	for _, c := range s.State.counts {
-		list = append(list, *c)
+func (s *Service) Counts() []Counts {
+	all := map[groupTopic]Counts{} // A row that is deleted and created again can come twice.
+	for k, c := range longlock.Walk(&s.State.mu, &s.State.counts) {
+		all[k] = *c
 	}
-	return list
+	return slices.Collect(maps.Values(all))
 }
 
 // Gauges describes the present load. A replica knows only InFlight.

@@ -2,7 +2,6 @@ package session
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -245,9 +244,7 @@ func (r *Registry) Contested(group string) bool {
 
 // ConsumerGroups returns the sorted names of the online consumer groups.
 func (r *Registry) ConsumerGroups() []string {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return slices.Sorted(maps.Keys(r.consumers))
+	return sortedNames(r.mu.RLocker(), &r.consumers)
 }
 
 // Subscribers returns the online groups that subscribe to a topic, in no particular order.
@@ -342,9 +339,7 @@ func (r *Registry) HasEnded(m Membership) bool {
 
 // ProducerGroups returns the sorted names of the online producer groups.
 func (r *Registry) ProducerGroups() []string {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return slices.Sorted(maps.Keys(r.producers))
+	return sortedNames(r.mu.RLocker(), &r.producers)
 }
 
 // Producers returns the members of a producer group, oldest first.
@@ -375,4 +370,13 @@ func (set memberSet) sorted() []Member {
 	}
 	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.Seq, b.Seq) })
 	return list
+}
+
+// sortedNames returns the keys of a table, without holding its lock for long.
+func sortedNames[V any](lock sync.Locker, table *map[string]V) (names []string) {
+	for name := range longlock.Walk(lock, table) {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

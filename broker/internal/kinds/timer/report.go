@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/queue"
 )
@@ -51,10 +52,8 @@ func (s *State) trafficLocked(topic []byte) *Traffic {
 
 // Traffic returns the counters by topic.
 func (s *State) Traffic() map[string]Traffic {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := make(map[string]Traffic, len(s.traffic))
-	for topic, t := range s.traffic {
+	all := map[string]Traffic{}
+	for topic, t := range longlock.Walk(&s.mu, &s.traffic) {
 		all[topic] = *t
 	}
 	return all

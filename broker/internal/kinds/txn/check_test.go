@@ -77,7 +77,8 @@ func TestStartOnAWrongClockDiscardsNoTransaction(t *testing.T) {
 	scenario(t, "ahead", func(t *testing.T, f *fixture) {
 		p := f.connect()
 		f.begin("a")
-		txn.New(txn.Deps{Clock: doubtedClock{f.Clock}, Log: f.Log, Table: f.table}) // It gives the table its ages.
+		// A new service gives the table its ages.
+		txn.New(txn.Deps{Meta: f.Meta, Config: f.Config, Clock: doubtedClock{f.Clock}, Log: f.Log, Table: f.table})
 		f.pass(3)
 		f.expect("", 1, 0)
 		check.Equal(t, "checks", p.keys(), "a")

@@ -32,6 +32,15 @@ func (t *Table) checkInvariantsLocked() {
 		siblings += len(list)
 	}
 	invariant.Check(siblings == len(t.byID), "the siblings hold %d of %d transactions", siblings, len(t.byID))
+	if t.ages != nil {
+		var open, discarded int64
+		for _, topic := range t.ages.topics {
+			open += topic.open()
+			discarded += topic.discarded
+		}
+		invariant.Check(int(open) == len(t.open) && int(open+discarded) == len(t.byID)-t.aside,
+			"the ages cover %d open and %d discarded of %d transactions", open, discarded, len(t.byID)-t.aside)
+	}
 }
 
 // checkClaimsLocked asserts that a check commits x only while no other attempt of its send is being committed.

@@ -96,7 +96,8 @@ func New(deps Deps) *Service {
 	s.repeatLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, time.Second, 10, 0)
 	}))
-	deps.Table.start(func() (int64, int64) { return clock.ExpiryMs(deps.Clock), s.clock.Ms() }, deps.Level)
+	now := func() (int64, int64) { return clock.ExpiryMs(deps.Clock), s.clock.Ms() }
+	deps.Table.start(now, deps.Level, newAgeIndex(s.counters.name, deps.Config))
 	return s
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/stats"
-	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -48,43 +47,23 @@ func (s *Service) Stats() map[string]TopicStats {
 		all[topic] = *row
 	}
 	s.counters.mu.Unlock()
-	s.deps.Table.countByTopic(all, s.deps.Config(), s.counters.name)
+	s.deps.Table.countByTopic(all)
 	return all
 }
 
-func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker, name func(topic string) string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var nowMs int64
-	if t.clocks != nil {
-		_, nowMs = t.clocks()
-	}
-	for _, x := range t.byID {
-		if x.aside {
-			continue
-		}
-		topic := name(x.topic)
-		row := all[topic]
-		if x.discarded {
-			row.Discarded++
-		} else {
-			row.Open++
-			ageMs := x.ageMs(nowMs) - max(x.immunityMs, 0)
-			row.OldestMs = max(row.OldestMs, ageMs)
-			if !x.makesProgress(nowMs, c) {
-				row.StalledMs = max(row.StalledMs, ageMs)
-			}
-		}
-		all[topic] = row
-	}
-}
+// stallBatch bounds the transactions that become stalled while the table is locked once.
+const stallBatch = 256
 
-// makesProgress reports whether the producer answers the checks, and a quarter of them is left before
-// the transaction is discarded. It allows for a lost answer and for a producer's restart.
-func (x *transaction) makesProgress(nowMs int64, c *conf.Broker) bool {
-	const restartMs = 60_000
-	isAnswered := x.answeredMs > 0 && x.ageMs(nowMs)-x.answeredMs < 2*c.TransactionCheckInterval+restartMs
-	return isAnswered && 4*x.checks < 3*int64(c.TransactionCheckMax)
+func (t *Table) countByTopic(all map[string]TopicStats) {
+	for more := true; more; {
+		t.mu.Lock()
+		_, nowMs := t.clocks()
+		more = t.ages.stall(nowMs, stallBatch)
+		if !more {
+			t.ages.addTo(all, nowMs)
+		}
+		t.mu.Unlock()
+	}
 }
 
 // ForgetTopic drops the counters of a deleted topic.

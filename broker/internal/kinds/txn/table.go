@@ -54,6 +54,7 @@ type transaction struct {
 	seenMs, priorMs int64
 	size            int64  // of the newest copy, or 0 if that has not been measured
 	owner           string // the key of its limits.Owner, or "" if it has not been measured
+	place           place
 
 	// These fields belong to the master's term, and are not derived from the log.
 	claim     claim
@@ -88,6 +89,7 @@ type Table struct {
 	// These fields are nil until the service starts.
 	clocks clocks
 	level  func() format.Level
+	ages   *ageIndex // Invariant: it has the transactions of byID that are not aside.
 }
 
 // holding describes a set of transactions.
@@ -133,14 +135,18 @@ func (t *Table) resetLocked() {
 	t.aside = 0
 	t.bytes = 0
 	t.excess = 0
+	if t.ages != nil {
+		t.ages.clear()
+	}
 }
 
 // start makes the table measure ages.
-func (t *Table) start(c clocks, level func() format.Level) {
+func (t *Table) start(c clocks, level func() format.Level, ages *ageIndex) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.clocks = c
 	t.level = level
+	t.ages = ages
 	t.inheritLocked()
 }
 
@@ -151,9 +157,11 @@ func (t *Table) inheritLocked() {
 		return
 	}
 	wallMs, monotonicMs := t.clocks()
+	t.ages.clear()
 	for _, x := range t.byID {
 		x.seenMs = monotonicMs
 		x.priorMs = max(wallMs-x.sinceMs, 0)
+		t.ages.add(x)
 	}
 }
 
@@ -270,7 +278,9 @@ func (t *Table) applyOp(v *message.View) {
 		case tag == opAside:
 			t.setAsideLocked(x)
 		case tag == opCheck:
+			t.ages.remove(x)
 			x.checks++
+			t.ages.add(x)
 		case tag == opAsk:
 			t.asked[x.id] = struct{}{}
 		}
@@ -279,6 +289,7 @@ func (t *Table) applyOp(v *message.View) {
 
 func (t *Table) addLocked(x *transaction) {
 	t.byID[x.id] = x
+	t.ages.add(x)
 	t.excess += x.excess()
 	if x.at != x.id {
 		t.byCopy[x.at] = x
@@ -299,6 +310,7 @@ func (t *Table) addLocked(x *transaction) {
 
 func (t *Table) removeLocked(x *transaction) {
 	delete(t.byID, x.id)
+	t.ages.remove(x)
 	t.excess -= x.excess()
 	delete(t.byCopy, x.at)
 	delete(t.asked, x.id)
@@ -408,7 +420,9 @@ func (t *Table) noteAnswer(id int64) {
 func (t *Table) noteAnswerLocked(x *transaction) {
 	if x != nil && t.clocks != nil {
 		_, nowMs := t.clocks()
+		t.ages.remove(x)
 		x.answeredMs = x.ageMs(nowMs)
+		t.ages.add(x)
 	}
 }
 

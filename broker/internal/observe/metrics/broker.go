@@ -19,12 +19,12 @@ var brokerSection = section{status: brokerStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_topic_number", Type: gauge,
 		Help:    "Topics configured here.",
-		Collect: func(s *scrape) { s.add(float64(len(s.Tables.Topics()))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.topics()))) },
 	},
 	{
 		Name: "rocketmq_consumer_group_number", Type: gauge,
 		Help:    "Consumer groups configured here.",
-		Collect: func(s *scrape) { s.add(float64(len(s.Tables.Groups()))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.groups()))) },
 	},
 	{
 		Name: "rocketmq_topic_create_execution_time", Type: histogram, Unit: "milliseconds",
@@ -68,7 +68,7 @@ func collectBrokerInfo(s *scrape) {
 	s.add(1, code.Current.String(), strconv.FormatInt(id, 10), role)
 }
 
-func brokerStatus(s *Sources, t statusTable) {
+func brokerStatus(s *figures, t statusTable) {
 	t["brokerVersionDesc"] = code.Current.String()
 	t[version.Key] = version.Castor
 	t.setInt("brokerVersion", int64(code.Current))

@@ -62,7 +62,7 @@ var consumeModes = map[body.ConsumeType]string{
 }
 
 func collectConsumers(s *scrape) {
-	for _, group := range s.Sessions.ConsumerGroups() {
+	for _, group := range s.onlineGroups() {
 		settings := s.Sessions.Group(group).Settings()
 		if settings == nil {
 			continue
@@ -75,7 +75,7 @@ func collectConsumers(s *scrape) {
 }
 
 func collectOnlineGroups(s *scrape) {
-	for _, g := range s.Tables.Groups() {
+	for _, g := range s.groups() {
 		s.addBool(s.Sessions.Group(g.GroupName) != nil, g.GroupName)
 	}
 }

@@ -12,17 +12,17 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_cold_store_bytes", Type: gauge,
 		Help:    "Size of the broker group's segments in cold storage.",
-		Collect: func(s *scrape) { s.add(float64(coldStoreBytes(s.Store.ColdStatus()))) },
+		Collect: func(s *scrape) { s.add(float64(coldStoreBytes(s.cold()))) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_backlog_bytes", Type: gauge,
 		Help:    "Size of the full segments that wait for their upload.",
-		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().BacklogBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.cold().BacklogBytes)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_failing", Type: gauge,
 		Help:    "Whether this broker's last attempt to upload, delete, check or restore a segment failed.",
-		Collect: func(s *scrape) { s.addBool(s.ColdFailure() != nil) },
+		Collect: func(s *scrape) { s.addBool(s.coldFailure() != nil) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_bad_objects", Type: gauge, Labels: []string{"fault"},
@@ -32,17 +32,17 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_cold_store_unchecked_objects", Type: gauge,
 		Help:    "Objects that this broker has not been able to look for since its start or a failed read.",
-		Collect: func(s *scrape) { s.add(float64(len(s.Store.ColdStatus().Objects.Unchecked))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.cold().Objects.Unchecked))) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_reuploads_total", Type: counter,
 		Help:    "Bad objects that this broker has uploaded again from its local segments.",
-		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reuploads)) },
+		Collect: func(s *scrape) { s.add(float64(s.cold().Reuploads)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_given_up_bytes", Type: gauge,
 		Help:    "Size of the damaged records that are left out of the objects in cold storage.",
-		Collect: func(s *scrape) { s.add(float64(coldStoreHoleBytes(s.Store.ColdStatus()))) },
+		Collect: func(s *scrape) { s.add(float64(coldStoreHoleBytes(s.cold()))) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_settings_conflict", Type: gauge,
@@ -52,22 +52,22 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_cold_store_restoring", Type: gauge,
 		Help:    "Whether the consume queues or the key index still lack cold messages.",
-		Collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Restoring) },
+		Collect: func(s *scrape) { s.addBool(s.cold().Restoring) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_read_bytes_total", Type: counter,
 		Help:    "Bytes downloaded from cold storage, apart from checks of the objects.",
-		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.LoadedBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.cold().Reads.LoadedBytes)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_read_failures_total", Type: counter,
 		Help:    "Reads of cold messages that failed or timed out.",
-		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.Failures)) },
+		Collect: func(s *scrape) { s.add(float64(s.cold().Reads.Failures)) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_cache_bytes", Type: gauge,
 		Help:    "Size of the cached blocks of cold storage.",
-		Collect: func(s *scrape) { s.add(float64(s.Store.ColdStatus().Reads.CacheBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.cold().Reads.CacheBytes)) },
 	},
 }}
 
@@ -89,7 +89,7 @@ func coldStoreHoleBytes(status store.ColdStatus) (total int64) {
 
 func collectBadObjects(s *scrape) {
 	counts := map[cold.Fault]float64{}
-	for _, bad := range s.Store.ColdStatus().Objects.Bad {
+	for _, bad := range s.cold().Objects.Bad {
 		counts[bad.Fault]++
 	}
 	for _, fault := range cold.Faults {
@@ -100,8 +100,8 @@ func collectBadObjects(s *scrape) {
 // maxListedBadObjects bounds the entry coldStoreBadObjectKeys.
 const maxListedBadObjects = 10
 
-func coldStoreStatus(s *Sources, t statusTable) {
-	status := s.Store.ColdStatus()
+func coldStoreStatus(s *figures, t statusTable) {
+	status := s.cold()
 	if status.Location == "" && !status.Catalog.Active {
 		return
 	}
@@ -113,7 +113,7 @@ func coldStoreStatus(s *Sources, t statusTable) {
 	t.setInt("coldStoreBytes", coldStoreBytes(status))
 	t.setInt("coldStoreBacklogBytes", status.BacklogBytes)
 	t["coldStoreRestoring"] = strconv.FormatBool(status.Restoring)
-	failure := s.ColdFailure()
+	failure := s.coldFailure()
 	t["coldStoreFailing"] = strconv.FormatBool(failure != nil)
 	if failure != nil {
 		t["coldStoreFailure"], _, _ = strings.Cut(failure.Error(), "\n")

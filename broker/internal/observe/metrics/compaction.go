@@ -22,7 +22,7 @@ var compactionSection = section{metrics: []Metric{
 		Name: "rocketmq_go_compacted_used_ratio", Type: gauge, Labels: []string{"topic"},
 		Help: "Size of a compacted topic divided by its limit. From 1 on, it refuses new keys.",
 		Collect: func(s *scrape) {
-			for _, topic := range s.Compaction.Topics() {
+			for topic := range s.compacted() {
 				size, limit := s.CompactedUse(topic)
 				s.add(float64(size)/float64(limit), topic)
 			}
@@ -42,9 +42,9 @@ var compactionSection = section{metrics: []Metric{
 
 func sumCompacted(of func(compact.QueueStats) int64) func(*scrape) {
 	return func(s *scrape) {
-		for _, topic := range s.Compaction.Topics() {
+		for topic, queues := range s.compacted() {
 			var sum int64
-			for _, q := range s.Compaction.Queues(topic) {
+			for _, q := range queues {
 				sum += of(q)
 			}
 			s.add(float64(sum), topic)

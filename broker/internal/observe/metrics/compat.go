@@ -97,7 +97,7 @@ func brokerRate(statistic string) func(*scrape) {
 
 func collectLogDiffs(s *scrape) {
 	c := s.Config()
-	status := s.HA.Status()
+	status := s.replication()
 	end := s.CommitLog.End()
 	for id, acked := range status.Acked {
 		if addr := status.Addrs[id]; addr != "" {
@@ -153,7 +153,9 @@ func groupStatistic(statistic string, value func(body.BrokerStatsItem) float64) 
 	return func(s *scrape) {
 		c := s.Config()
 		keys := slices.Collect(maps.Keys(s.compat.elsewhere[statistic]))
-		s.Stats.EachGroup(func(g stats.Consumption) { keys = append(keys, g.Topic+"@"+g.Group) })
+		for _, g := range s.consumption() {
+			keys = append(keys, g.Topic+"@"+g.Group)
+		}
 		slices.Sort(keys)
 		for _, key := range slices.Compact(keys) {
 			topic, group, _ := strings.Cut(key, "@")

@@ -60,12 +60,10 @@ var putTimeColumns = []string{
 func compatRuntimeMetrics() []Metric {
 	all := []Metric{
 		runtimeGauge("commitlogdir_capacity_total", "commitLogDirCapacity", func(s *scrape) (float64, error) {
-			total, _, err := s.Store.LogCapacity()
-			return float64(total), err
+			return float64(s.disks().total), s.disks().err
 		}),
 		runtimeGauge("commitlogdir_capacity_free", "commitLogDirCapacity", func(s *scrape) (float64, error) {
-			_, free, err := s.Store.LogCapacity()
-			return float64(free), err
+			return float64(s.disks().free), s.disks().err
 		}),
 		runtimeGauge("remain_howmanydata_toflush", "remainHowManyDataToFlush", func(s *scrape) (float64, error) {
 			return float64(max(s.CommitLog.End()-s.CommitLog.Flushed(), 0)), nil

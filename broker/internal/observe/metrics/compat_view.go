@@ -24,8 +24,8 @@ type groupProgress struct {
 	committed int64
 }
 
-func newCompatView(s *Sources, clients *clientReports) *compatView {
-	v := &compatView{topics: s.Tables.Topics(), status: s.Status(), consumers: map[string][]session.Member{}}
+func newCompatView(s *figures, clients *clientReports) *compatView {
+	v := &compatView{topics: s.topics(), status: s.status(), consumers: map[string][]session.Member{}}
 	v.producers, _ = s.Group.AllProducers(s.Sessions)
 	v.elsewhere = s.Group.OtherMinutes(stats.Everything)
 	var last *groupProgress
@@ -44,7 +44,7 @@ func newCompatView(s *Sources, clients *clientReports) *compatView {
 		}
 		last.committed += max(o.Offset, 0)
 	}
-	for _, group := range s.Sessions.ConsumerGroups() {
+	for _, group := range s.onlineGroups() {
 		v.consumers[group] = s.Sessions.DistinctConsumers(group)
 	}
 	v.reports = clients.refresh(s.Sessions, s.Tables, v.consumers, s.Clock.Now())

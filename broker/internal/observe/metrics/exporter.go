@@ -96,7 +96,7 @@ func (x *Exporter) collect(out *telemetry.Export) {
 	s.out, s.omitsIdle = out, out.OmitsIdle
 	wantsCompat := out.ExporterNames || s.Config().MetricsExporterCompat
 	if wantsCompat && s.Journal.Active() != nil {
-		s.compat = newCompatView(x.sources, &x.clients)
+		s.compat = newCompatView(s.figures, &x.clients)
 		for _, m := range Compat() {
 			s.write(m, out.UserLabels)
 		}

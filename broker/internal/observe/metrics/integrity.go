@@ -21,11 +21,11 @@ var integritySection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_store_differing_parts", Type: gauge, Grouped: true,
 		Help:    "Parts of the store in which another replica differed when they last compared their digests.",
-		Collect: func(s *scrape) { s.add(float64(len(s.Digests.Verdict().Differs))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.comparison().Differs))) },
 	},
 	{
 		Name: "rocketmq_go_store_compared_replicas", Type: gauge, Grouped: true,
 		Help:    "Other replicas that took part in that comparison. It is 0 before the first one.",
-		Collect: func(s *scrape) { s.add(float64(s.Digests.Verdict().Compared)) },
+		Collect: func(s *scrape) { s.add(float64(s.comparison().Compared)) },
 	},
 }}

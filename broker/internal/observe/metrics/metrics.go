@@ -3,8 +3,8 @@
 //
 // Each subject has a file with one section, which holds its metrics and its brokerStatus figures.
 // To report on a new service, add such a file, list its section in sections, and add the service
-// to Sources. docs/reference/metrics.md is generated from the sections. Metrics without "go_" in their name
-// are those of Apache RocketMQ.
+// to Sources. A reading that serves several metrics belongs in figures. docs/reference/metrics.md is
+// generated from the sections. Metrics without "go_" in their name are those of Apache RocketMQ.
 package metrics
 
 import (
@@ -78,6 +78,19 @@ type Store interface {
 	Writeable() error
 }
 
+// Pops is the part of pop.Service that this package uses.
+type Pops interface {
+	Counts() []pop.Counts
+	Gauges() pop.Gauges
+	ReviveTimes() stats.Histogram
+}
+
+// Transactions is the part of txn.Service that this package uses.
+type Transactions interface {
+	Stats() map[string]txn.TopicStats
+	Dropped() int64
+}
+
 // Sources holds the services that the reports read.
 type Sources struct {
 	Pod       pod.Pod
@@ -101,13 +114,13 @@ type Sources struct {
 	HA       ha.Mode
 	Meta     *meta.Catalog
 	Sessions *session.Registry
-	Pop      *pop.Service
+	Pop      Pops
 	Lite     *lite.Service
 	Stats    *stats.Recorder
 	Timers   *timer.Service
 
-	Transactions *txn.Service
-	Dedup        *dedup.Service
+	Transactions Transactions
+	Dedup        interface{ Stats() dedup.Stats }
 	Static       *static.Service
 	Compaction   *compact.State
 	DeadLetters  *deadletter.Service
@@ -180,7 +193,7 @@ type RequestQueue interface {
 // section is the report on one subject. Either part may be nil.
 type section struct {
 	metrics []Metric
-	status  func(*Sources, statusTable)
+	status  func(*figures, statusTable)
 }
 
 var sections = []section{

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
 )
 
@@ -82,11 +81,11 @@ func onMaster(collect func(*scrape)) func(*scrape) {
 }
 
 func collectFilterFailures(s *scrape) {
-	s.Stats.EachGroup(func(c stats.Consumption) {
+	for _, c := range s.consumption() {
 		if c.FilterFailures > 0 {
 			s.add(float64(c.FilterFailures), c.Group, c.Topic)
 		}
-	})
+	}
 }
 
 func collectFailing(s *scrape) {
@@ -97,11 +96,11 @@ func collectFailing(s *scrape) {
 }
 
 func collectSubscriptions(s *scrape) {
-	for _, group := range s.Sessions.ConsumerGroups() {
+	for _, group := range s.onlineGroups() {
 		if !s.Sessions.Group(group).Mixed() || rocketmq.IsSystemGroup(group) {
 			continue
 		}
-		if n := s.Sessions.Conflicts(group).Subscriptions; n > 1 {
+		if n := s.conflicts()[group].Subscriptions; n > 1 {
 			s.add(float64(n), group)
 		}
 	}
@@ -111,11 +110,11 @@ func collectSubscriptions(s *scrape) {
 const namedMembers = 5
 
 func collectNarrower(s *scrape) {
-	for _, group := range s.Sessions.ConsumerGroups() {
+	for _, group := range s.onlineGroups() {
 		if !s.Sessions.Group(group).Mixed() || rocketmq.IsSystemGroup(group) {
 			continue
 		}
-		narrower := s.Sessions.Conflicts(group).Narrower
+		narrower := s.conflicts()[group].Narrower
 		for _, topic := range slices.Sorted(maps.Keys(narrower)) {
 			ids := narrower[topic]
 			var quoted []string
@@ -132,8 +131,8 @@ func collectNarrower(s *scrape) {
 }
 
 func collectTwins(s *scrape) {
-	for _, group := range s.Sessions.ConsumerGroups() {
-		twins := s.Sessions.Conflicts(group).Twins
+	for _, group := range s.onlineGroups() {
+		twins := s.conflicts()[group].Twins
 		for _, id := range slices.Sorted(maps.Keys(twins)) {
 			s.add(1, group, id, twins[id])
 		}
@@ -141,7 +140,7 @@ func collectTwins(s *scrape) {
 }
 
 func collectUnordered(s *scrape) {
-	for _, c := range s.Pop.Counts() {
+	for _, c := range s.popCounts() {
 		topic := s.Meta.Topic(c.Topic)
 		if c.Unordered && topic != nil && topic.Attributes[meta.MessageTypeAttribute] == "FIFO" &&
 			s.Sessions.Group(c.Group) != nil {

@@ -10,7 +10,7 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 		Name: "rocketmq_go_log_pinned_offset", Type: gauge, Labels: []string{"service"},
 		Help: "Log offset from which a service keeps the log from being deleted.",
 		Collect: func(s *scrape) {
-			pins, _ := s.Pins.Pins()
+			pins, _ := s.pins()
 			for _, pin := range pins {
 				s.add(float64(pin.Offset), pin.Service)
 			}
@@ -20,7 +20,7 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 		Name: "rocketmq_go_retention_held_seconds", Type: gauge, Labels: []string{"service"},
 		Help: "Time for which the oldest segment has been due for deletion and pinned by a service.",
 		Collect: func(s *scrape) {
-			pins, hold := s.Pins.Pins()
+			pins, hold := s.pins()
 			if len(pins) == 0 {
 				s.add(0, "none")
 			}
@@ -50,8 +50,8 @@ var pinSection = section{status: pinStatus, metrics: []Metric{
 	},
 }}
 
-func pinStatus(s *Sources, t statusTable) {
-	pins, hold := s.Pins.Pins()
+func pinStatus(s *figures, t statusTable) {
+	pins, hold := s.pins()
 	for _, pin := range pins {
 		t.setInt("pinnedOffset_"+pin.Service, pin.Offset)
 	}

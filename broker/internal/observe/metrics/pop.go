@@ -23,7 +23,7 @@ var popSection = section{status: popStatus, metrics: []Metric{
 		Labels: []string{"consumer_group", "topic", "put_status"},
 		Help:   "Attempts to copy an unacknowledged message to its retry topic.",
 		Collect: func(s *scrape) {
-			for _, c := range s.Pop.Counts() {
+			for _, c := range s.popCounts() {
 				s.add(float64(c.Retries), c.Group, c.Topic, "PUT_OK")
 				s.add(float64(c.Failures), c.Group, c.Topic, "UNKNOWN_ERROR")
 			}
@@ -63,7 +63,7 @@ var popSection = section{status: popStatus, metrics: []Metric{
 		Name: "rocketmq_go_pop_dropped_messages_total", Type: counter, Labels: []string{"consumer_group", "topic"},
 		Help: "Popped messages that were deleted or damaged before they were acknowledged.",
 		Collect: func(s *scrape) {
-			for _, c := range s.Pop.Counts() {
+			for _, c := range s.popCounts() {
 				s.add(float64(c.Dropped), c.Group, c.Topic)
 			}
 		},
@@ -72,7 +72,7 @@ var popSection = section{status: popStatus, metrics: []Metric{
 
 func popRecords(lastLabel string) func(*scrape) {
 	return func(s *scrape) {
-		for _, c := range s.Pop.Counts() {
+		for _, c := range s.popCounts() {
 			s.add(float64(c.Checkpoints), c.Group, c.Topic, "CK", lastLabel)
 			s.add(float64(c.Acks), c.Group, c.Topic, "ACK", lastLabel)
 		}
@@ -80,11 +80,11 @@ func popRecords(lastLabel string) func(*scrape) {
 }
 
 func popGauge(value func(pop.Gauges) int64, labels ...string) func(*scrape) {
-	return func(s *scrape) { s.add(float64(value(s.Pop.Gauges())), labels...) }
+	return func(s *scrape) { s.add(float64(value(s.popGauges())), labels...) }
 }
 
-func popStatus(s *Sources, t statusTable) {
-	g := s.Pop.Gauges()
+func popStatus(s *figures, t statusTable) {
+	g := s.popGauges()
 	t.setInt("popInflightMessages", g.InFlight)
 	t.setInt("popPollingNum", g.Waiting)
 	t.setInt("popReviveBehindMessages", g.Overdue)

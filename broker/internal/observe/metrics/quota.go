@@ -30,13 +30,13 @@ var quotaSection = section{metrics: []Metric{
 		Collect: func(s *scrape) { s.add(float64(s.Refusals.Memory.Size())) },
 	},
 	budgetMetric("rocketmq_go_limit_used_bytes", gauge, "Bytes in use of a limit for which connections wait.",
-		func(b *flow.Budget) int64 { return b.Usage().Bytes }),
+		func(_ *flow.Budget, u flow.Usage) int64 { return u.Bytes }),
 	budgetMetric("rocketmq_go_limit_size_bytes", gauge, "The size of that limit. Light clients get a quarter more.",
-		func(b *flow.Budget) int64 { return b.Limit() }),
+		func(b *flow.Budget, _ flow.Usage) int64 { return b.Limit() }),
 	budgetMetric("rocketmq_go_limit_waiting_connections", gauge, "Connections that are not read until it has room.",
-		func(b *flow.Budget) int64 { return b.Usage().Waiting }),
+		func(_ *flow.Budget, u flow.Usage) int64 { return u.Waiting }),
 	budgetMetric("rocketmq_go_limit_waits_total", counter, "Times that a connection has had to wait for it.",
-		func(b *flow.Budget) int64 { return b.Usage().Waits }),
+		func(_ *flow.Budget, u flow.Usage) int64 { return u.Waits }),
 	quotaMetric("rocketmq_go_quota_limit", gauge, "The quota, per second for a rate.",
 		func(u adminext.QuotaUse) float64 { return float64(u.Limit) }),
 	quotaMetric("rocketmq_go_quota_use", gauge,
@@ -57,12 +57,12 @@ func quotaMetric(name, metricType, help string, value func(adminext.QuotaUse) fl
 	}
 }
 
-func budgetMetric(name, metricType, help string, value func(*flow.Budget) int64) Metric {
+func budgetMetric(name, metricType, help string, value func(*flow.Budget, flow.Usage) int64) Metric {
 	return Metric{
 		Name: name, Type: metricType, Labels: []string{"limit"}, Help: help,
 		Collect: func(s *scrape) {
-			for _, b := range s.Budgets {
-				s.add(float64(value(b)), string(b.Name))
+			for i, b := range s.Budgets {
+				s.add(float64(value(b, s.budgets()[i])), string(b.Name))
 			}
 		},
 	}

@@ -21,7 +21,7 @@ var readySection = section{status: readyStatus, metrics: []Metric{
 	},
 }}
 
-func readyStatus(s *Sources, t statusTable) {
+func readyStatus(s *figures, t statusTable) {
 	if err := cmp.Or(s.Readiness.Trouble(), s.Readiness.Holds(), s.Readiness.Refused()); err != nil {
 		t["notReady"] = err.Error()
 	}

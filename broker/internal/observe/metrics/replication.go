@@ -21,13 +21,13 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_master", Type: gauge, Grouped: true,
 		Help:    "Whether this broker is the master of its broker group.",
-		Collect: func(s *scrape) { s.addBool(s.HA.Status().Master) },
+		Collect: func(s *scrape) { s.addBool(s.replication().Master) },
 	},
 	{
 		Name: "rocketmq_go_acknowledging", Type: gauge, Grouped: true,
 		Help: "Whether this broker is an active master with enough replicas in sync to acknowledge sends.",
 		Collect: func(s *scrape) {
-			s.addBool(s.Journal.Accepting() != nil && s.HA.Status().Enough && s.Readiness.Holds() == nil)
+			s.addBool(s.Journal.Accepting() != nil && s.replication().Enough && s.Readiness.Holds() == nil)
 		},
 	},
 	{
@@ -43,17 +43,17 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_sync_state_set_size", Type: gauge, Grouped: true,
 		Help:    "Replicas in sync, the master included.",
-		Collect: func(s *scrape) { s.add(float64(len(s.HA.Status().Role.SyncStateSet))) },
+		Collect: func(s *scrape) { s.add(float64(len(s.replication().Role.SyncStateSet))) },
 	},
 	{
 		Name: "rocketmq_go_min_in_sync_replicas", Type: gauge, Grouped: true,
 		Help:    "Replicas that must be in sync for a send to be acknowledged.",
-		Collect: func(s *scrape) { s.add(float64(s.HA.Status().Guarantee.MinInSync)) },
+		Collect: func(s *scrape) { s.add(float64(s.replication().Guarantee.MinInSync)) },
 	},
 	{
 		Name: "rocketmq_go_single_copy", Type: gauge, Grouped: true,
 		Help:    "Whether this master acknowledges messages while no other replica is in sync.",
-		Collect: func(s *scrape) { s.addBool(s.HA.Status().Guarantee.SingleCopy()) },
+		Collect: func(s *scrape) { s.addBool(s.replication().Guarantee.SingleCopy()) },
 	},
 	{
 		Name: "rocketmq_go_drained_host", Type: gauge, Grouped: true, Labels: []string{"host"},
@@ -77,7 +77,7 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 		Name: "rocketmq_go_has_group_address", Type: gauge, Grouped: true, Labels: []string{"floating"},
 		Help: "Whether this host has the IP of groupAddress. The label has the value of groupAddressFloats.",
 		Collect: func(s *scrape) {
-			if address := s.HA.Status().Address; address.Known {
+			if address := s.replication().Address; address.Known {
 				s.addBool(address.Here, strconv.FormatBool(s.Config().GroupAddressFloats))
 			}
 		},
@@ -110,22 +110,22 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_gaining_replicas", Type: gauge, Grouped: true,
 		Help:    "On a master, the replicas that raise no alert because their catch-up is recent and gaining.",
-		Collect: func(s *scrape) { s.add(float64(len(sparedReplicas(s.HA.Status().Gaining, s.Config())))) },
+		Collect: func(s *scrape) { s.add(float64(len(sparedReplicas(s.replication().Gaining, s.Config())))) },
 	},
 	{
 		Name: "rocketmq_go_replication_sent_bytes_total", Type: counter, Grouped: true,
 		Help:    "Bytes of the log sent to replicas.",
-		Collect: func(s *scrape) { s.add(float64(s.HA.Status().SentBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.replication().SentBytes)) },
 	},
 	{
 		Name: "rocketmq_go_replication_received_bytes_total", Type: counter, Grouped: true,
 		Help:    "Bytes of the log received from masters.",
-		Collect: func(s *scrape) { s.add(float64(s.HA.Status().ReceivedBytes)) },
+		Collect: func(s *scrape) { s.add(float64(s.replication().ReceivedBytes)) },
 	},
 	{
 		Name: "rocketmq_go_java_copy_timestamp_seconds", Type: gauge, Grouped: true,
 		Help:    "The time up to which this replica has the log and the metadata of a Java master, or 0.",
-		Collect: func(s *scrape) { s.add(float64(s.HA.Status().JavaCopyMs) / 1000) },
+		Collect: func(s *scrape) { s.add(float64(s.replication().JavaCopyMs) / 1000) },
 	},
 	{
 		Name: "rocketmq_go_acting_master", Type: gauge, Grouped: true,
@@ -140,12 +140,12 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_escape_waiting_messages", Type: gauge, Grouped: true,
 		Help:    "Messages that became due on an acting master, and that no master has yet.",
-		Collect: func(s *scrape) { s.add(float64(s.HA.Status().WaitingMessages)) },
+		Collect: func(s *scrape) { s.add(float64(s.replication().WaitingMessages)) },
 	},
 	{
 		Name: "rocketmq_go_escaped_messages_total", Type: counter, Grouped: true,
 		Help:    "Messages that an acting master has sent to other broker groups.",
-		Collect: func(s *scrape) { s.add(float64(s.HA.Status().EscapedMessages)) },
+		Collect: func(s *scrape) { s.add(float64(s.replication().EscapedMessages)) },
 	},
 	{
 		Name: "rocketmq_go_format_level", Type: gauge,
@@ -156,13 +156,13 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 
 func collectReplicaLagBytes(s *scrape) {
 	end := s.CommitLog.End()
-	for id, acked := range s.HA.Status().Acked {
+	for id, acked := range s.replication().Acked {
 		s.add(float64(max(end-acked, 0)), strconv.FormatInt(id, 10))
 	}
 }
 
 func collectReplicaLagTime(s *scrape) {
-	for id, behind := range s.HA.Status().Behind {
+	for id, behind := range s.replication().Behind {
 		s.add(float64(behind.Milliseconds()), strconv.FormatInt(id, 10))
 	}
 }
@@ -171,13 +171,13 @@ func collectSiteLag(s *scrape) {
 	if s.Config().MasterZone == "" { // Zones of one data centre have only the alerts of their replicas.
 		return
 	}
-	for zone, behind := range s.HA.Status().ZonesBehind {
+	for zone, behind := range s.replication().ZonesBehind {
 		s.add(behind.Seconds(), zone)
 	}
 }
 
 func collectSlowReplicas(s *scrape) {
-	status := s.HA.Status()
+	status := s.replication()
 	ids := slices.Collect(maps.Keys(status.Acked))
 	if len(ids) > 0 && status.Role.Rule.DiskMajority {
 		ids = append(ids, status.Role.Master)
@@ -189,7 +189,7 @@ func collectSlowReplicas(s *scrape) {
 }
 
 func collectCatchUpTimes(s *scrape) {
-	status := s.HA.Status()
+	status := s.replication()
 	for id := range status.Acked {
 		if progress, far := status.CatchingUp[id]; !far || progress.TimeLeft > 0 {
 			s.add(progress.TimeLeft.Seconds(), strconv.FormatInt(id, 10))
@@ -224,7 +224,7 @@ func replicaNotes(status *replica.Status, t statusTable) {
 }
 
 // zoneStatus adds what castor site needs. A replica can still tell it when the master and the controllers are lost.
-func zoneStatus(s *Sources, status *ha.Status, t statusTable) {
+func zoneStatus(s *figures, status *ha.Status, t statusTable) {
 	for id, zone := range status.Zones {
 		t[adminext.ReplicaZonePrefix+strconv.FormatInt(id, 10)] = zone
 	}
@@ -240,8 +240,8 @@ func zoneStatus(s *Sources, status *ha.Status, t statusTable) {
 	}
 }
 
-func replicationStatus(s *Sources, t statusTable) {
-	status := s.HA.Status()
+func replicationStatus(s *figures, t statusTable) {
+	status := s.replication()
 	replicaNotes(&status.Status, t)
 	for _, id := range sparedReplicas(status.Gaining, s.Config()) {
 		t[alertrule.GainingKey(id)] = "true"

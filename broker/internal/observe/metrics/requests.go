@@ -57,7 +57,7 @@ func collectCalls(s *scrape) {
 
 // requestStatus reports under the names of Java's thread pools. A send waits for its confirmation
 // instead of a thread, and lite pulls share the queue of pulls.
-func requestStatus(s *Sources, t statusTable) {
+func requestStatus(s *figures, t statusTable) {
 	c := s.Config()
 	t.setPool("send", s.Store.Waiting(), int(c.SendThreadPoolQueueCapacity), 0)
 	t.setPool("pull", s.PullQueue.Depth(), s.PullQueue.Capacity(), s.PullQueue.HeadWait())

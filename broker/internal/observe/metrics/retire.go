@@ -20,7 +20,7 @@ var retirementSection = section{
 			},
 		},
 	},
-	status: func(s *Sources, table statusTable) {
+	status: func(s *figures, table statusTable) {
 		if stage := s.Retirement.Stage(); stage != adminext.Serving {
 			table["retirement"] = stage.String()
 		}

@@ -6,22 +6,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/kinds/lite"
-	"github.com/castor-mq/castor/broker/internal/kinds/static"
-	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/broker/internal/observe/backlog"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
 // scrape streams the series of one export. Adding a series can block on the network, so a collect
 // function must not do it under a service's lock.
 type scrape struct {
-	*Sources
+	*figures
 	exporter *Exporter
 	out      *telemetry.Export
 	sink     sink // Is out, unless the series are read within the process.
@@ -32,12 +27,7 @@ type scrape struct {
 	ages      func() *backlog.Ages
 	judged    func() []*judgedTopic
 	declining func() []judgedGroup
-	kept      func() map[string]usage.Kept
 	parents   func() map[string]string
-	quotas    func() []adminext.QuotaUse
-	lite      func() lite.Totals
-	static    func() static.Stats
-	timers    func() *timer.Report
 
 	compat    *compatView // Nil unless the metrics of rocketmq-exporter are served.
 	omitsIdle bool        // Idle topics and groups get no series.
@@ -52,19 +42,11 @@ type sink interface {
 }
 
 func (x *Exporter) newScrape(to sink) *scrape {
-	s := &scrape{Sources: x.sources, exporter: x, sink: to, maxSeries: int(x.MaxSeries.Load())}
-	s.quotas = sync.OnceValue(func() []adminext.QuotaUse { return s.Quotas("") })
-	s.lite = sync.OnceValue(s.Lite.Totals)
-	s.static = sync.OnceValue(s.Static.Stats)
-	s.timers = sync.OnceValue(func() *timer.Report {
-		report, _ := s.Timers.Report() // The service logs an unreadable index when it delivers.
-		return &report
-	})
+	s := &scrape{figures: newFigures(x.sources), exporter: x, sink: to, maxSeries: int(x.MaxSeries.Load())}
 	s.survey = sync.OnceValue(func() *inspect.Survey { return s.Surveys.Recent(time.Time{}) })
 	s.ages = sync.OnceValue(func() *backlog.Ages { return backlog.NewAges(s.Clock, ageBudget) })
 	s.judged = sync.OnceValue(s.judge)
 	s.declining = sync.OnceValue(s.decliningGroups)
-	s.kept = sync.OnceValue(s.Kept)
 	s.parents = sync.OnceValue(s.liteParents)
 	s.lags = sync.OnceValue(s.consumerLags)
 	return s

@@ -12,7 +12,7 @@ var settingsSection = section{status: settingsStatus, metrics: []Metric{
 		Help: "Settings of the broker group with another value in this replica's file (file), " +
 			"in force on it (unapplied), or proposed by it (unlogged).",
 		Collect: func(s *scrape) {
-			status := s.Settings()
+			status := s.settings()
 			s.add(float64(len(status.File)), "file")
 			s.add(float64(len(status.Unapplied)), "unapplied")
 			s.add(float64(len(status.Unlogged)), "unlogged")
@@ -21,12 +21,12 @@ var settingsSection = section{status: settingsStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_weak_protection", Type: gauge,
 		Help:    "Whether this replica refuses clients because its access control is weaker than its broker group's.",
-		Collect: func(s *scrape) { s.addBool(s.Settings().Exposed != nil) },
+		Collect: func(s *scrape) { s.addBool(s.settings().Exposed != nil) },
 	},
 }}
 
-func settingsStatus(s *Sources, t statusTable) {
-	status := s.Settings()
+func settingsStatus(s *figures, t statusTable) {
+	status := s.settings()
 	for key, lines := range map[string][]string{
 		"settingsOfFile": status.File, "settingsUnapplied": status.Unapplied, "settingsUnlogged": status.Unlogged,
 	} {

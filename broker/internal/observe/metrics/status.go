@@ -9,7 +9,9 @@ import (
 type statusTable map[string]string
 
 // Status returns the answer to GET_BROKER_RUNTIME_INFO.
-func (s *Sources) Status() map[string]string {
+func (s *Sources) Status() map[string]string { return newFigures(s).status() }
+
+func (f *figures) status() map[string]string {
 	// Tools parse every key of a Java broker without checking that it exists. These belong to
 	// mechanisms that Castor lacks; a section overrides them by setting the same key.
 	table := statusTable{
@@ -19,7 +21,7 @@ func (s *Sources) Status() map[string]string {
 	}
 	for _, section := range sections {
 		if section.status != nil {
-			section.status(s, table)
+			section.status(f, table)
 		}
 	}
 	return table

@@ -90,7 +90,7 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 		Name: "rocketmq_go_log_folder_segments", Type: gauge, Labels: []string{"path"},
 		Help: "Segments in a folder of the commit log.",
 		Collect: func(s *scrape) {
-			for _, folder := range s.Store.LogFolders() {
+			for _, folder := range s.disks().folders {
 				s.add(float64(folder.Segments), folder.Path)
 			}
 		},
@@ -99,7 +99,7 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 		Name: "rocketmq_go_log_folder_failed", Type: gauge, Labels: []string{"path"},
 		Help: "Whether a folder of the commit log is inaccessible or has refused a segment within a minute.",
 		Collect: func(s *scrape) {
-			for _, folder := range s.Store.LogFolders() {
+			for _, folder := range s.disks().folders {
 				s.addBool(folder.Failed, folder.Path)
 			}
 		},
@@ -107,13 +107,13 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 }}
 
 func collectStorageSize(s *scrape) {
-	if total, free, err := s.Store.LogCapacity(); err == nil {
-		s.add(float64(total - free))
+	if d := s.disks(); d.err == nil {
+		s.add(float64(d.total - d.free))
 	}
 }
 
 func collectOldestAge(s *scrape) {
-	if storedMs := s.Store.OldestTime(); storedMs > 0 {
+	if storedMs := s.oldestMs(); storedMs > 0 {
 		s.add(float64(max(s.Clock.NowMs()-storedMs, 0)))
 	}
 }
@@ -121,35 +121,36 @@ func collectOldestAge(s *scrape) {
 func collectDiskUsage(s *scrape) {
 	root := s.Config().StorePathRootDir
 	rootListed := false
-	for _, folder := range s.Store.LogFolders() {
+	for _, folder := range s.disks().folders {
 		s.add(float64(folder.UsedPercent)/100, folder.Path)
 		rootListed = rootListed || folder.Path == root
 	}
-	if _, percent := s.Store.DiskUsed(); !rootListed {
-		s.add(float64(percent)/100, root)
+	if !rootListed {
+		s.add(float64(s.disks().rootPercent)/100, root)
 	}
 }
 
-func storeStatus(s *Sources, t statusTable) {
+func storeStatus(s *figures, t statusTable) {
 	log := s.CommitLog
 	end := log.End()
 	t.setInt("commitLogMinOffset", log.Min())
 	t.setInt("commitLogMaxOffset", end)
 	t.setInt("dispatchBehindBytes", max(end-s.Store.Dispatched(), 0))
 	t["remainHowManyDataToFlush"] = printable.Size(max(end-log.Flushed(), 0))
-	t.setInt("earliestMessageTimeStamp", s.Store.OldestTime())
-	logPercent, rootPercent := s.Store.DiskUsed()
-	t.setFloats("commitLogDiskRatio", float64(logPercent)/100)
-	for _, folder := range s.Store.LogFolders() {
+	t.setInt("earliestMessageTimeStamp", s.oldestMs())
+	d := s.disks()
+	t.setFloats("commitLogDiskRatio", float64(d.logPercent)/100)
+	for _, folder := range s.disks().folders {
 		t.setFloats("commitLogDiskRatio_"+folder.Path, float64(folder.UsedPercent)/100)
 		t.setInt("commitLogSegments_"+folder.Path, int64(folder.Segments))
 		if folder.Failed {
 			t["commitLogFailed_"+folder.Path] = "true"
 		}
 	}
-	t.setFloats("consumeQueueDiskRatio", float64(rootPercent)/100)
-	if total, free, err := s.Store.LogCapacity(); err == nil {
-		t["commitLogDirCapacity"] = fmt.Sprintf("Total : %s, Free : %s.", printable.Size(total), printable.Size(free))
+	t.setFloats("consumeQueueDiskRatio", float64(d.rootPercent)/100)
+	if d.err == nil {
+		t["commitLogDirCapacity"] = fmt.Sprintf("Total : %s, Free : %s.",
+			printable.Size(d.total), printable.Size(d.free))
 	}
 	t.setInt("putMessageFailedTimes", s.Store.Stats().PutFailed.Load())
 	for level, offset := range s.Tables.DelayOffsets() {

@@ -91,8 +91,8 @@ func collectTimerDelays(s *scrape) {
 	}
 }
 
-func timerStatus(s *Sources, t statusTable) {
-	report, err := s.Timers.Report()
+func timerStatus(s *figures, t statusTable) {
+	report, err := s.timerReport()
 	if err != nil {
 		t["timerError"] = err.Error()
 	}

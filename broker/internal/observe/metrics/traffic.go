@@ -81,21 +81,21 @@ func perTopic(emit func(s *scrape, sizes stats.Histogram, labels ...string)) fun
 // perGroup collects a series for each group and topic with deliveries.
 func perGroup(value func(stats.Consumption) int64) func(*scrape) {
 	return func(s *scrape) {
-		s.Stats.EachGroup(func(c stats.Consumption) {
+		for _, c := range s.consumption() {
 			isOmitted := s.omitsIdle && s.Stats.IsGroupIdle(c.Group, c.Topic)
 			if c.Messages > 0 && !isGroupTopic(c.Topic) && !isOmitted {
 				s.add(float64(value(c)), c.Topic, c.Group, s.isSystem(c.Topic, c.Group))
 			}
-		})
+		}
 	}
 }
 
 func collectDeadLetters(s *scrape) {
-	s.Stats.EachGroup(func(c stats.Consumption) {
+	for _, c := range s.consumption() {
 		if c.DeadLetters > 0 {
 			s.add(float64(c.DeadLetters), c.Group, c.Topic, s.isSystem(c.Topic, c.Group))
 		}
-	})
+	}
 }
 
 func collectOpenDeadLetters(s *scrape) {
@@ -108,7 +108,7 @@ func collectOpenDeadLetters(s *scrape) {
 	}
 }
 
-func trafficStatus(s *Sources, t statusTable) {
+func trafficStatus(s *figures, t statusTable) {
 	sum := s.Stats.Summary()
 	puts := max(sum.Now.Put, 1) // Tools divide by it.
 	t.setInt("putMessageTimesTotal", puts)

@@ -13,7 +13,7 @@ var transactionSection = section{status: transactionStatus, metrics: []Metric{
 		Name: "rocketmq_finish_message_latency", Type: histogram, Unit: "milliseconds", Labels: []string{"topic"},
 		Help: "Time from a half message to its commit. As in Java, the values are seconds.",
 		Collect: func(s *scrape) {
-			for topic, t := range s.Transactions.Stats() {
+			for topic, t := range s.transactions() {
 				s.addHistogram(t.Latency(), topic)
 			}
 		},
@@ -35,15 +35,15 @@ func transactionMetric(name, kind, help string, value func(txn.TopicStats) int64
 		if kind == gauge && s.Journal.Active() == nil { // Dashboards add up all brokers.
 			return
 		}
-		for topic, t := range s.Transactions.Stats() {
+		for topic, t := range s.transactions() {
 			s.add(float64(value(t)), topic)
 		}
 	}}
 }
 
-func transactionStatus(s *Sources, table statusTable) {
+func transactionStatus(s *figures, table statusTable) {
 	var open, discarded int64
-	for _, t := range s.Transactions.Stats() {
+	for _, t := range s.transactions() {
 		open += t.Open
 		discarded += t.Discarded
 	}

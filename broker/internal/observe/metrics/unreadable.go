@@ -21,7 +21,7 @@ func collectUnreadable(s *scrape) {
 			reported[l.topic] = reported[l.topic] || !slices.ContainsFunc(s.declining(), isThrownAway)
 		}
 	}
-	for _, topic := range s.Tables.Topics() {
+	for _, topic := range s.topics() {
 		if queues := s.unlistedQueues(topic); len(queues) > 0 && !reported[topic.TopicName] {
 			s.addCount(s.readByNobody(topic, queues), "", topic.TopicName)
 		}
@@ -29,7 +29,7 @@ func collectUnreadable(s *scrape) {
 }
 
 func collectNeededQueues(s *scrape) {
-	for _, topic := range s.Tables.Topics() {
+	for _, topic := range s.topics() {
 		var needed int32
 		for _, q := range s.unlistedQueues(topic) {
 			needed = max(needed, q.ID+1, topic.WriteQueueNums)

@@ -99,7 +99,7 @@ type judgedGroup struct {
 
 // decliningGroups returns the consumer groups that decline an alert, which includes the exempt ones.
 func (s *scrape) decliningGroups() (list []judgedGroup) {
-	for _, config := range s.Tables.Groups() {
+	for _, config := range s.groups() {
 		facts := s.Backlog.Facts(config, nil, nil)
 		facts.Automatic = facts.Automatic && s.Journal.Active() != nil // Only a master hears from all members.
 		if v := verdict.Judge(facts); len(v.Declined) > 0 {
