@@ -86,7 +86,7 @@ func TestASettingThatWaitsForARestartNamesItsServers(t *testing.T) {
 	r.addSettings(serverconf.Compare(conf.Default[conf.Broker](), []serverconf.Server{
 		{Name: "a", Values: map[string]string{"standbyRoute": "true"}},
 		{Name: "b", Values: map[string]string{"standbyRoute": "true", conf.AwaitsRestartKey: "standbyRoute"}},
-	}), 2)
+	}), nil, 2)
 	rows := fmt.Sprint(r.Blocks[0].Table.Rows)
 	check.Equal(t, "rows", len(r.Blocks[0].Table.Rows), 1)
 	check.Equal(t, rows, strings.Contains(rows, "All (after a restart of b)"), true)
