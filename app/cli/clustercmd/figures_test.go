@@ -73,6 +73,7 @@ func TestConfigGetNamesTheBrokersThatWaitForARestart(t *testing.T) {
 		d.expect("config set clusterTopicEnable=false", 0, "after a restart")
 		d.expect("config get clusterTopicEnable", 0, "false .* \\(after a restart of "+b.Addr)
 		d.expect("config get clusterTopicEnable -json", 0, `"awaitsRestart"`)
+		d.expect("history", 0, "clusterTopicEnable", "!castorAwaitsRestart")
 		d.expect("config set clusterTopicEnable=true", 0)
 		d.expect("config get clusterTopicEnable", 0, "!restart")
 	})

@@ -365,6 +365,7 @@ func (s *Subjects) settings(r *remoting.Request) []history.Subject {
 		for _, p := range list {
 			values[p.Key] = p.Value
 		}
+		delete(values, conf.AwaitsRestartKey) // It is no setting.
 		return values
 	}
 	return s.ofBrokerGroup(func() history.Outcome {
