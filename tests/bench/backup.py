@@ -63,7 +63,7 @@ def main() -> int:
         broker.create_topic(TOPIC, 8)
         fill(broker, size)
         evict(folder)
-        calm = [p99_ms(broker) for _ in range(CALM_WINDOWS)]
+        earlier = [p99_ms(broker) for _ in range(CALM_WINDOWS)]
         began, busy = time.monotonic(), []
         with subprocess.Popen(command, stderr=subprocess.DEVNULL) as backup:
             while backup.poll() is None:
@@ -71,13 +71,14 @@ def main() -> int:
         seconds = time.monotonic() - began
         check(backup.returncode == 0, "the first backup has failed")
         busy = busy[:-1] or busy  # The last window has outlasted the backup.
-        calm += [p99_ms(broker) for _ in range(CALM_WINDOWS)]
+        later = [p99_ms(broker) for _ in range(CALM_WINDOWS)]
 
         fill(broker, size // 100)
         evict(folder)
         before = counters(broker)
         subprocess.run(command, check=True)
         read = max(now - then for now, then in zip(counters(broker), before, strict=True)) / size
+    calm = min(earlier, later, key=statistics.median)  # The disk may still be slow from the filling.
     ratio = statistics.median(busy) / statistics.median(calm)
     print(f"the first backup: at most {seconds:.0f} s\n"
           f"a send's p99 without it, ms: {' '.join(f'{ms:.2f}' for ms in calm)}\n"
