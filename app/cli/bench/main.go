@@ -98,11 +98,15 @@ func Command(env cli.Env) cli.Command {
 The exit code is 1 if an answer was wrong or nothing was acknowledged.`
 	bench := cli.Command{Name: "bench", Brief: "load a broker and check every answer", Details: details}
 	bench.Details += "\n\n  castor bench COMMAND -n NAMESRV|-b BROKER -t TOPIC [FLAGS]"
-	for _, l := range loads() {
+	all := loads()
+	stdout := env.Stdout // A closure that used env or a copy of a load would move that to the heap.
+	bench.Sub = make([]cli.Command, 0, len(all))
+	for i := range all {
+		l := &all[i]
 		c := cli.Command{
 			Name: l.name, Brief: l.brief, Details: details,
 			Example: "castor bench " + l.name + " -n 127.0.0.1:9876 -t Bench",
-			Run:     func(ctx context.Context, args []string) error { return l.main(ctx, args, env.Stdout) },
+			Run:     func(ctx context.Context, args []string) error { return l.main(ctx, args, stdout) },
 		}
 		if l.name == "elections" {
 			c.Example = "castor bench elections -n 127.0.0.1:9876 -controllers 127.0.0.1:9878 -groups 300"

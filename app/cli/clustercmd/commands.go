@@ -71,32 +71,36 @@ topic and the queue that it names, and a repeated line with an id is sent once.`
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 	name := c.Name // A closure that used c would move all of it to the heap.
 	wanted := c.Operands
-	runOnce := func(ctx context.Context, env cli.Env, dialog *change.Dialog, args []string) error {
-		flags := flag.NewFlagSet("castor "+name, flag.ContinueOnError)
-		flags.SetOutput(env.Stderr)
-		nameServers := cli.NameServerFlag(flags)
-		run := define(flags)
-		operands, err := cli.ParseOperands(flags, args, wanted)
-		if err = cmp.Or(err, refuseEmpty(flags)); err != nil {
-			return err
-		}
-		client, closeAll, err := env.Connect(*nameServers)
-		if err != nil {
-			return err
-		}
-		defer closeAll()
-		t := &tool{Env: env, client: client, operands: operands, dialog: dialog}
-		if len(operands) > 0 {
-			t.operand = operands[0]
-		}
-		return run(ctx, t)
-	}
 	c.Run = func(ctx context.Context, args []string) error {
 		return printable.Error(env.Converse(func(env cli.Env, dialog *change.Dialog) error {
-			return runOnce(ctx, env, dialog, args)
+			flags := flag.NewFlagSet("castor "+name, flag.ContinueOnError)
+			return (&tool{Env: env, dialog: dialog}).runOnce(ctx, flags, define, wanted, args)
 		}))
 	}
 	return c
+}
+
+// runOnce parses a command line, connects, and runs the command.
+func (t *tool) runOnce(
+	ctx context.Context, flags *flag.FlagSet, define definition, wanted string, args []string,
+) (err error) {
+	flags.SetOutput(t.Stderr)
+	nameServers := cli.NameServerFlag(flags)
+	run := define(flags)
+	t.operands, err = cli.ParseOperands(flags, args, wanted)
+	if err = cmp.Or(err, refuseEmpty(flags)); err != nil {
+		return err
+	}
+	client, closeAll, err := t.Connect(*nameServers)
+	if err != nil {
+		return err
+	}
+	defer closeAll()
+	t.client = client
+	if len(t.operands) > 0 {
+		t.operand = t.operands[0]
+	}
+	return run(ctx, t)
 }
 
 // refuseEmpty fails for a text flag with an empty value, which would count as not given. That of -n

@@ -46,6 +46,7 @@ type tool struct {
 	client  *adminclient.Client
 	timeout time.Duration
 	yes     bool // The command does not ask.
+	finish  bool // The clients are ready for a new authority.
 	// watcher replaces client for looks at the cluster, unless it is nil.
 	watcher *adminclient.Client
 }

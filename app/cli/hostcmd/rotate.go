@@ -22,34 +22,35 @@ import (
 )
 
 // RotateCommands returns the subcommands of castor rotate, which run in env.
-func RotateCommands(env cli.Env) (commands []cli.Command) {
-	const details = "It works on the folder of CASTOR_PROFILE, and reaches each host by ssh HOST sudo.\n" +
-		"It restarts no server. After an interruption, repeat it."
-	for _, s := range subjects() {
-		var finish bool
-		ownFlags := func(t *tool, flags *flag.FlagSet) {
-			t.yesFlag(flags)
-			if s == &authoritySubject {
-				flags.BoolVar(&finish, "finish", false, "go on, because every client has the ca.pem of the first run")
-			}
+func RotateCommands(env cli.Env) []cli.Command {
+	all := subjects()
+	commands := make([]cli.Command, len(all))
+	for i, s := range all {
+		c := cli.Command{Name: s.name, Brief: s.brief, Details: cmp.Or(s.details, rotateDetails), Example: s.command}
+		ownFlags := (*tool).yesFlag
+		if s == &authoritySubject {
+			ownFlags = (*tool).finishFlags
 		}
 		run := func(t *tool, ctx context.Context, _ []string) error {
-			return (&rotator{tool: t, subject: s, finish: finish}).run(ctx)
+			return (&rotator{tool: t, subject: s}).run(ctx)
 		}
-		c := cli.Command{Name: s.name, Brief: s.brief, Details: details, Example: s.command().String()}
-		if s.details != "" {
-			c.Details = s.details + "\n\n" + details
-		}
-		commands = append(commands, bind(env, "rotate", run, time.Minute, c, ownFlags))
+		commands[i] = bind(env, "rotate", run, time.Minute, c, ownFlags)
 	}
 	return commands
+}
+
+const rotateDetails = "It works on the folder of CASTOR_PROFILE, and reaches each host by ssh HOST sudo.\n" +
+	"It restarts no server. After an interruption, repeat it."
+
+func (t *tool) finishFlags(flags *flag.FlagSet) {
+	t.yesFlag(flags)
+	flags.BoolVar(&t.finish, "finish", false, "go on, because every client has the ca.pem of the first run")
 }
 
 // rotator carries out one rotation in the cluster's folder and on its hosts.
 type rotator struct {
 	*tool
 	*subject
-	finish bool
 
 	dir    string
 	shared files    // Those of the folder at the start of the command.
@@ -124,7 +125,7 @@ func (r *rotator) readState() (isNew bool, _ error) {
 	for _, other := range subjects() {
 		// The authority can wait for the clients for weeks, and no other rotation depends on it.
 		if _, err := os.Stat(other.path(r.dir)); err == nil && other != &authoritySubject {
-			return false, fmt.Errorf("%v is unfinished; repeat it first", other.command())
+			return false, fmt.Errorf("%s is unfinished; repeat it first", other.command)
 		}
 	}
 	settings, _ := valuesOf(r.shared[settingsFile]) // readFolder has found hosts in it.

@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/app/cli/mint"
 	"github.com/castor-mq/castor/app/server/host"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/pemfile"
 )
 
@@ -44,7 +43,7 @@ type step struct {
 
 // subject is something that castor rotate replaces.
 type subject struct {
-	name, brief, details string
+	name, command, brief, details string
 	// files are those of the folder that change.
 	files []string
 	// mint returns rotation.New.
@@ -55,9 +54,10 @@ type subject struct {
 }
 
 var authoritySubject = subject{
-	name: "authority", brief: "replace the authority that signs the certificates of the hosts",
+	name: "authority", command: "castor rotate authority",
+	brief: "replace the authority that signs the certificates of the hosts",
 	details: "The first run adds the new authority to ca.pem, and stops. Give that file to every client, and then\n" +
-		"repeat the command with -finish.",
+		"repeat the command with -finish.\n\n" + rotateDetails,
 	files: []string{authorityFile, authorityKeyFile},
 	mint: func(old files, now time.Time) (_ files, err error) {
 		if _, err := keyPair(old[authorityFile], old[authorityKeyFile]); err != nil {
@@ -94,7 +94,8 @@ func withLineEnd(text []byte) []byte {
 }
 
 var secretSubject = subject{
-	name: "secret", brief: "replace the cluster secret, by which the servers know each other",
+	name: "secret", command: "castor rotate secret",
+	brief: "replace the cluster secret, by which the servers know each other",
 	files: []string{secretFile},
 	mint:  func(files, time.Time) (files, error) { return files{secretFile: mint.Secret()}, nil },
 	steps: func(r *rotation) []step {
@@ -108,7 +109,8 @@ var secretSubject = subject{
 }
 
 var keySubject = subject{
-	name: "key", brief: "replace the key that encrypts the stored passwords",
+	name: "key", command: "castor rotate key",
+	brief: "replace the key that encrypts the stored passwords",
 	files: []string{authKeyFile},
 	mint:  func(files, time.Time) (files, error) { return files{authKeyFile: mint.Secret()}, nil },
 	steps: func(r *rotation) []step {
@@ -132,7 +134,8 @@ func joinLines(name string, first, second files) files {
 
 // innerSubject has only the step of the hosts. The user has both passwords while they take it.
 var innerSubject = subject{
-	name: "inner", brief: "replace the password of the inner user, as which the servers sign",
+	name: "inner", command: "castor rotate inner",
+	brief: "replace the password of the inner user, as which the servers sign",
 	files: []string{innerFile},
 	mint: func(old files, _ time.Time) (files, error) {
 		user, err := innerOf(old)
@@ -158,8 +161,6 @@ func innerOf(all files) (auth.Credentials, error) {
 func subjects() []*subject {
 	return []*subject{&authoritySubject, &secretSubject, &innerSubject, &keySubject}
 }
-
-func (s *subject) command() cmdline.Line { return cmdline.Build("castor rotate %s", s.name) }
 
 // path returns the file of an unfinished rotation. No host can have its name.
 func (s *subject) path(dir string) string { return filepath.Join(dir, ".rotating-"+s.name) }
