@@ -25,7 +25,7 @@ import (
 const (
 	magic           = "castorbk"
 	frameHeaderSize = 12
-	// chunkSize is the usual size of a frame, and the largest size of a reply.
+	// chunkSize is the usual size of a frame that a tool writes, and the largest size of a reply.
 	chunkSize = 1 << 20
 )
 

@@ -99,7 +99,8 @@ func (s *Service) Begin(names Manifest, offered ...Piece) (id string, err error)
 	return id, nil
 }
 
-// Read returns the bytes of the file that follow the previous read, or none at its end.
+// Read returns the bytes of the file that follow the previous read, or none at its end. They are valid
+// until the next read.
 func (s *Service) Read(id string, position int64) ([]byte, error) {
 	session := s.touch(id)
 	if session == nil {
@@ -196,7 +197,7 @@ func (s *Service) openStream(id string, m Manifest, offered []Piece) (_ *stream,
 	if err != nil {
 		return nil, err
 	}
-	out := &stream{snapshot: file, log: s.store.Log}
+	out := &stream{snapshot: file, log: s.store.Log, pace: pace{logEnd: s.store.Log.End()}}
 	m.Reused, out.reused = m.reuse(offered, out.hasTail)
 	out.manifest = m
 	out.advance(m.LogStart)

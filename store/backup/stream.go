@@ -3,6 +3,7 @@ package backup
 import (
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -19,16 +20,17 @@ type stream struct {
 	snapshotOffset, logOffset int64  // of the next frame
 	position                  int64  // bytes returned so far
 	pending                   []byte // encoded but not yet returned
+	frames                    []byte // The memory of pending.
 	scratch                   []byte
+	pace                      pace
 }
 
-// next returns up to chunkSize bytes, which the caller may keep, or none at the end of the file.
+// next returns up to chunkSize bytes, which are valid until its next call, or none at the end of the file.
 func (s *stream) next() ([]byte, error) {
-	if len(s.pending) == 0 && !s.finished() {
-		if err := s.readPayload(); err != nil {
+	if len(s.pending) == 0 {
+		if err := s.fill(); err != nil {
 			return nil, err
 		}
-		s.pending = s.appendFrame(nil, s.scratch)
 	}
 	data := s.pending[:min(len(s.pending), chunkSize)]
 	s.pending = s.pending[len(data):]
@@ -36,13 +38,33 @@ func (s *stream) next() ([]byte, error) {
 	return data, nil
 }
 
-func (s *stream) finished() bool {
-	return len(s.pending) == 0 && s.snapshotOffset == s.manifest.SnapshotSize && s.logOffset == s.manifest.LogEnd
+// fill encodes the frames of one reply, which ends with the snapshot or with a segment at the latest.
+func (s *stream) fill() error {
+	s.frames = s.frames[:0]
+	for len(s.frames)+stepSize <= chunkSize && !s.isRead() {
+		began := time.Now()
+		if err := s.readPayload(); err != nil {
+			return err
+		}
+		s.frames = s.appendFrame(s.frames, s.scratch)
+		s.pending = s.frames
+		time.Sleep(s.pace.pauseAfter(began, time.Now(), s.log.End()))
+		if s.snapshotOffset == s.manifest.SnapshotSize && s.logOffset%s.manifest.SegmentSize == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+func (s *stream) finished() bool { return len(s.pending) == 0 && s.isRead() }
+
+func (s *stream) isRead() bool {
+	return s.snapshotOffset == s.manifest.SnapshotSize && s.logOffset == s.manifest.LogEnd
 }
 
 // readPayload reads the next piece of the snapshot or the log into scratch.
 func (s *stream) readPayload() error {
-	const payloadSize = chunkSize - frameHeaderSize
+	const payloadSize = stepSize - frameHeaderSize
 	if left := s.manifest.SnapshotSize - s.snapshotOffset; left > 0 {
 		s.scratch = make([]byte, min(left, payloadSize))
 		if _, err := io.ReadFull(io.NewSectionReader(s.snapshot, s.snapshotOffset, left), s.scratch); err != nil {
