@@ -10,7 +10,8 @@ import (
 // Bounds are the offsets up to which a plan has gone when it was shown. A later plan within them
 // leaves out the messages that have arrived since.
 type Bounds struct {
-	// AtMs is the time of the first plan. It stands for the offsets at a broker that takes none.
+	// AtMs stands for the offsets at a broker that takes none. It is the time to which the first
+	// plan has gone, and for the end of a topic the time at which that plan was made.
 	AtMs int64            `json:"atMs,omitempty"`
 	Ends map[string]int64 `json:"ends"` // By boundKey.
 }

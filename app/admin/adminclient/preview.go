@@ -100,8 +100,8 @@ type ResetPlan struct {
 
 	brokers []Broker
 	byQueue bool // Some queues must stay as they are.
-	// plannedMs is the time of the plan, or of the earlier one within whose bounds it stays.
-	plannedMs int64
+	// targetMs is Bounds.AtMs of the plan, or of the earlier one within whose bounds it stays.
+	targetMs int64
 	// isBounded is set if those bounds have kept a message from being skipped.
 	isBounded bool
 	// retryEnds has the offsets up to which the queues of SkippedRetries are skipped.
@@ -123,9 +123,11 @@ func (c *Client) PlanReset(ctx context.Context, brokers []Broker, r Reset) (*Res
 	if err != nil {
 		return nil, err
 	}
-	p := &ResetPlan{Reset: r, plannedMs: c.Clock.NowMs(), retryEnds: map[body.MessageQueue]int64{}}
+	p := &ResetPlan{Reset: r, targetMs: c.Clock.NowMs(), retryEnds: map[body.MessageQueue]int64{}}
 	if r.Within != nil {
-		p.plannedMs = r.Within.AtMs
+		p.targetMs = r.Within.AtMs
+	} else if r.Timestamp >= 0 {
+		p.targetMs = min(p.targetMs, r.Timestamp)
 	}
 	p.NewTopic = !slices.Contains(groups, r.Group) && r.Topic != message.RetryPrefix+r.Group
 	for _, b := range brokers {
@@ -203,7 +205,7 @@ func (p *ResetPlan) addRetries(broker string, q adminext.QueueBacklog) {
 
 // Bounds returns the offsets up to which the plan goes.
 func (p *ResetPlan) Bounds() *Bounds {
-	b := &Bounds{AtMs: p.plannedMs, Ends: map[string]int64{}}
+	b := &Bounds{AtMs: p.targetMs, Ends: map[string]int64{}}
 	for q, end := range p.targets() {
 		b.Ends[boundKey(q)] = end
 	}
@@ -271,7 +273,8 @@ func (c *Client) planMoves(
 // AvoidSkips makes the plan a pure replay. A queue in which the group is further behind stays as it is.
 func (p *ResetPlan) AvoidSkips() {
 	skipped, _ := SumMoves(p.Moves)
-	p.byQueue = skipped+p.SkippedRetries > 0
+	// The bounds of an earlier replay hide the skips that a broker would still make of the time.
+	p.byQueue = skipped+p.SkippedRetries > 0 || p.isBounded
 	p.KeptRetries += p.SkippedRetries
 	p.SkippedRetries = 0
 	clear(p.retryEnds)
@@ -300,8 +303,8 @@ func (c *Client) ApplyReset(ctx context.Context, p *ResetPlan) error {
 }
 
 // applyAtOnce resets all queues of a broker group with one request. That names the offsets of the
-// plan. A broker that takes none finds them itself, by the time of the plan if messages have
-// arrived since.
+// plan. A broker that takes none finds them itself, by the time of the bounds if those have kept a
+// message from being skipped.
 func (c *Client) applyAtOnce(ctx context.Context, p *ResetPlan, b Broker) error {
 	last, err := c.LastReset(ctx, b.Addr, p.Group, p.Topic)
 	if err != nil && Code(err) == 0 {
@@ -310,7 +313,7 @@ func (c *Client) applyAtOnce(ctx context.Context, p *ResetPlan, b Broker) error 
 	if !last.TakesTargets || !p.Force || p.Broadcast {
 		r := p.Reset
 		if p.isBounded {
-			r.Timestamp = p.plannedMs
+			r.Timestamp = p.targetMs
 		}
 		_, err := c.ResetOffsets(ctx, []Broker{b}, r)
 		return err

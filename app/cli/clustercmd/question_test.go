@@ -91,6 +91,28 @@ func TestAResetSkipsOnlyWhatItsQuestionHasShown(t *testing.T) {
 	})
 }
 
+func TestAnAnsweredReplaySkipsNothing(t *testing.T) {
+	for _, serverSide := range []string{"true", "false"} { // With false, a broker takes no offsets.
+		t.Run("useServerSideResetOffset="+serverSide, func(t *testing.T) {
+			withConsumerGroup(t, func(d *daily) {
+				if serverSide == "false" {
+					d.expect("config set useServerSideResetOffset=false", 0)
+				}
+				for _, age := range []string{"old", "new"} {
+					time.Sleep(10 * time.Second)
+					d.order("a", age, "x")
+					d.order("b", age, "x")
+				}
+				d.commit("a", 2)
+				time.Sleep(time.Second)
+				printed := d.answer("consumer reset G -topic T -to -5s -no-skip", 0, func() {})
+				d.contains(printed, "will skip 0 messages and repeat 1")
+				d.expect("consumer show G", 0, "^Lag: 3$")
+			})
+		})
+	}
+}
+
 func TestAResetSkipsOnlyTheRetriesOfItsQuestion(t *testing.T) {
 	withConsumerGroup(t, func(d *daily) {
 		for _, invisible := range []time.Duration{5 * time.Second, time.Minute} {
