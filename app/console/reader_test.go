@@ -19,7 +19,7 @@ func TestTheRightToReadATopicSufficesToBrowseIt(t *testing.T) {
 	c, a, cfg := twoGroups(t, withUsers)
 	root := logInAs(t, cfg, "root")
 	root.expect("POST /users", "user=reader&password=reader-secret", "Done")
-	root.expect("POST /rule?user=reader", "resource=Topic:orders&actions=Sub,Get&decision=Allow&confirmed=yes", "Done")
+	root.expect("POST /rule?user=reader", "resource=Topic:orders&actions=Sub&decision=Allow&confirmed=yes", "Done")
 	for i := range 3 {
 		c.OK(a, code.SendMessage, testcluster.Send("orders", 0), fmt.Append(nil, "order-", i))
 	}
@@ -37,7 +37,8 @@ func TestTheRightToReadATopicSufficesToBrowseIt(t *testing.T) {
 
 	reader := logInAs(t, cfg, "reader")
 	reader.hides(reader.shows("/", "You are logged in as reader"), "Log in as")
-	reader.shows("/messages?topic=orders", "order-2.*order-1.*order-0")
+	reader.hides(reader.shows("/messages?topic=orders", "order-2.*order-1.*order-0"), "no permission")
+	reader.shows("/messages?topic=sessions", "no permission to access Topic:sessions")
 
 	const look = rocketmq.PullSubscription
 	for _, row := range []struct {
@@ -59,6 +60,20 @@ func TestTheRightToReadATopicSufficesToBrowseIt(t *testing.T) {
 		check.Equal(t, fmt.Sprint(row), code.Response(reply.Code), row.want)
 	}
 	check.Equal(t, "the progress of the tools' group", progress(), before)
+
+	// The broker keeps the position of a proxy's broadcasting consumer, and sends it back there.
+	broadcast := func(user string, flags int32, offset int64) string {
+		pull := testcluster.Pull(rocketmq.ToolsGroup, "orders", 0, offset)
+		pull.SysFlag = flags
+		pull.RequestSource = header.Some[int32](1)
+		pull.ProxyFrowardClientID = "screen"
+		next, _ := c.As(user, user+"-secret").Reply(a, code.PullMessage, pull, nil).Ext("nextBeginOffset")
+		return next
+	}
+	c.OK(a, code.UpdateConsumerOffset, testcluster.Commit(rocketmq.ToolsGroup, "orders", 0, 2), nil)
+	broadcast("root", look|rocketmq.PullSuspend, 2)
+	broadcast("reader", look, 0)
+	check.Equal(t, "the position of another's broadcast", broadcast("root", look|rocketmq.PullSuspend, -1), "2")
 }
 
 func TestASessionWhosePasswordHasChangedGetsTheLogin(t *testing.T) {

@@ -2,6 +2,7 @@ package console
 
 import (
 	"errors"
+
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/find"
 	"github.com/castor-mq/castor/app/admin/redeliver"

@@ -43,12 +43,11 @@ func (c *Client) Spans(ctx context.Context, topic string, beginMs, endMs int64) 
 		return nil, err
 	}
 	err = ForEach(brokers, func(b Broker) error {
-		stats, err := c.TopicStats(ctx, []Broker{b}, topic)
+		whole, err := c.wholeQueues(ctx, b, topic)
 		if err != nil {
 			return err
 		}
-		for _, mq := range SortedQueues(stats.OffsetTable) {
-			s := Span{Queue{mq, b.Addr}, stats.OffsetTable[mq].MinOffset, stats.OffsetTable[mq].MaxOffset}
+		for _, s := range whole {
 			if beginMs != 0 {
 				s.Begin, err = c.OffsetAt(ctx, s.Queue, beginMs)
 			}
@@ -65,6 +64,43 @@ func (c *Client) Spans(ctx context.Context, topic string, beginMs, endMs int64) 
 		return nil
 	})
 	return spans, err
+}
+
+// wholeQueues returns a span for each queue of a topic on one broker group.
+func (c *Client) wholeQueues(ctx context.Context, b Broker, topic string) (spans []Span, _ error) {
+	stats, err := c.TopicStats(ctx, []Broker{b}, topic)
+	if Code(err) == code.NoPermission {
+		return c.readableQueues(ctx, b, topic)
+	} else if err != nil {
+		return nil, err
+	}
+	for _, mq := range SortedQueues(stats.OffsetTable) {
+		row := stats.OffsetTable[mq]
+		spans = append(spans, Span{Queue{mq, b.Addr}, row.MinOffset, row.MaxOffset})
+	}
+	return spans, nil
+}
+
+// readableQueues is wholeQueues with the requests of a consumer, which need no right Get.
+func (c *Client) readableQueues(ctx context.Context, b Broker, topic string) (spans []Span, _ error) {
+	queues, err := c.ReadQueues(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	for _, q := range queues {
+		if q.Addr != b.Addr {
+			continue
+		}
+		s := Span{Queue: q}
+		if s.Begin, err = c.MinOffset(ctx, q); err != nil {
+			return nil, err
+		}
+		if s.End, err = c.MaxOffset(ctx, q); err != nil {
+			return nil, err
+		}
+		spans = append(spans, s)
+	}
+	return spans, nil
 }
 
 // ScanSpans calls f for each message of the spans that has not expired. It follows a failover.

@@ -131,7 +131,10 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	mayHold := req.Hold && !mayEndReset
 	target, moved, err := s.redirect(&r)
 	passesOn := err != nil && s.HearsMaster()
-	broadcaster := s.broadcaster(call.Session, req)
+	var broadcaster string
+	if !r.browses {
+		broadcaster = s.broadcaster(call.Session, req)
+	}
 	if broadcaster != "" && !moved {
 		var failure error
 		if target, moved, failure = s.placeBroadcaster(broadcaster, &r, req, call.MayBlock); failure != nil {
