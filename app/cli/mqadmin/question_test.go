@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -53,4 +54,25 @@ func TestAnAnsweredResetKeepsTheTimeOfItsQuestion(t *testing.T) {
 		check.Equal(t, fmt.Sprint("the number of ", questions), len(questions), 1)
 		check.Equal(t, "the time for "+target, sent, fmt.Sprint(want.UnixMilli()))
 	}
+}
+
+func TestAQuestionIsRepeatedOnceWhileItsNumbersGrow(t *testing.T) {
+	var stored int64
+	var questions []string
+	_, _, err := withTool(t, nil, func(asking *tool) error {
+		asking.opts.read = map[string]bool{}
+		asking.ask = func(_ context.Context, loss func() string) error {
+			if question := loss(); question != "" {
+				questions = append(questions, question)
+			}
+			return nil
+		}
+		return asking.askFirst(&command{loss: func(*tool) string {
+			stored++
+			asking.terms.Count(stored)
+			return fmt.Sprint(stored, " are lost.")
+		}})
+	})
+	check.NoError(t, err)
+	check.Equal(t, "questions", strings.Join(questions, "|"), "1 are lost.|"+change.Grown.Remark()+"\n2 are lost.")
 }
