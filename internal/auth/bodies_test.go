@@ -19,6 +19,8 @@ func TestLooselySpelledMembersAreJudged(t *testing.T) {
 		{code.HeartBeat, `{"ConsumerDataSet":[{"GroupName":"g"}]}`, []Resource{Group("g")}, false},
 		{code.HeartBeat, `{"consumerDataSet":{"groupName":"g"}}`, []Resource{Group("g")}, false},
 		{code.HeartBeat, `{"ClientId":"c","consumerDataSet":[{"groupName":"g"}]}`, []Resource{Group("g")}, true},
+		{code.HeartBeat, `{"x":[{"groupName":"g","unitMode":"y"}],"consumerDataSet":{"$ref":"$.x"}}`,
+			[]Resource{Group("g")}, false},
 		{code.LockBatchMQ, `{"consumerGroup":"g","mq_set":[{"topic":"t"}]}`, []Resource{Group("g"), Topic("t")}, false},
 		{code.UnlockBatchMQ, `{"consumerGroup":"g","ConsumerGroup":"other"}`, []Resource{Group("g")}, true},
 		{code.UnlockBatchMQ, `{"ConsumerGroup":"other","consumerGroup":"g"}`, []Resource{Group("g")}, true},

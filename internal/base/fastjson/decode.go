@@ -31,7 +31,7 @@ const (
 //
 // The name of a member may be spelled loosely, as Spells describes. Such a member counts only if
 // its object has not given that field before, so it never replaces one that is spelled exactly.
-// A list of one element may lack its brackets.
+// A list of one element may lack its brackets, and a boolean may be a letter.
 //
 // An empty document is an error, and so is one that would take more memory than Bound. Errors of
 // syntax, type and size are *Error; v must be a non-nil pointer.
@@ -39,7 +39,9 @@ func Unmarshal(data []byte, v any) error {
 	return NewBudget(int64(Bound(len(data)))).Unmarshal(data, v)
 }
 
-// UnmarshalExact is Unmarshal, but skips loosely spelled members, and needs the brackets of lists.
+// UnmarshalExact is Unmarshal without the loose forms. It must accept nothing that a proxy of
+// format level 7 refuses, because that proxy skips a reference to such a value. See
+// auth.Needs.CheckSpelling.
 func UnmarshalExact(data []byte, v any) error {
 	return NewBudget(int64(Bound(len(data)))).decode(data, v, manner{})
 }
@@ -451,6 +453,9 @@ func (d *decoder) set(v reflect.Value, text string) error {
 			return err
 		}
 	}
+	if v.Kind() == reflect.Bool && d.isLoose {
+		text = spellOutBool(text)
+	}
 	return setScalar(v, text)
 }
 
@@ -464,9 +469,9 @@ func setScalar(v reflect.Value, text string) error {
 	switch v.Kind() {
 	case reflect.Bool:
 		switch strings.ToLower(text) {
-		case "true", "1", "t", "y":
+		case "true", "1":
 			v.SetBool(true)
-		case "false", "0", "f", "n", "", "null":
+		case "false", "0", "", "null":
 			v.SetBool(false)
 		default:
 			return fmt.Errorf("%.40q is no boolean", text)

@@ -69,6 +69,11 @@ func TestOnlyRequestsAreSpelledLoosely(t *testing.T) {
 		if err := unmarshal([]byte(`{"Text":"x","int":1}`), &got); err != nil || got.Text != "" || got.Int != 1 {
 			t.Errorf("got %+v, %v", got, err)
 		}
+		for _, text := range []string{`{"flag":"y"}`, `{"flag":"N"}`, `{"names":"a"}`, `{"names":{}}`} {
+			if unmarshal([]byte(text), &got) == nil {
+				t.Errorf("%s was accepted", text)
+			}
+		}
 	}
 }
 

@@ -61,6 +61,17 @@ func (p *plan) spelledAs(key string) (field, bool) {
 	return field{}, false
 }
 
+// spellOutBool returns the word for a letter that fastjson 1 takes as a boolean, or else text.
+func spellOutBool(text string) string {
+	switch strings.ToLower(text) {
+	case "t", "y":
+		return "true"
+	case "f", "n":
+		return "false"
+	}
+	return text
+}
+
 func isBool(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
