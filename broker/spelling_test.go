@@ -49,13 +49,13 @@ func TestMalformedOffsetOfAPullRewindsNothing(t *testing.T) {
 	b.client.refused(code.PullMessage, h, nil, code.SystemError, "<commitOffset>")
 }
 
-// lockThrough asks for a lock on a connection that begins with a PROXY header with the given tag.
-func (b *testBroker) lockThrough(tag string, h header.Appender, text string) code.Response {
+// lockThrough asks for a lock on a connection that begins with a PROXY header.
+func (b *testBroker) lockThrough(via proxyproto.Header, h header.Appender, text string) code.Response {
 	conn := check.Must(net.Dial("tcp", b.Addr()))
 	defer conn.Close()
-	preamble := proxyproto.Header{Source: netip.MustParseAddrPort("192.0.2.7:1"), Tag: tag}.Bytes()
+	via.Source = netip.MustParseAddrPort("192.0.2.7:1")
 	lock := &remoting.Command{Code: int32(code.LockBatchMQ)}
-	check.Must(conn.Write(append(preamble, remoting.AppendCommand(nil, lock, h, []byte(text))...)))
+	check.Must(conn.Write(append(via.Bytes(), remoting.AppendCommand(nil, lock, h, []byte(text))...)))
 	var size int32
 	check.NoError(b.t, binary.Read(conn, binary.BigEndian, &size))
 	frame := make([]byte, size)
@@ -75,11 +75,26 @@ func TestBrokerServesNothingThatAnOlderProxyHasNotSeen(t *testing.T) {
 	)
 	marked := rocketmq.WithFields(nil, rocketmq.SpellingField, "true")
 	for _, tag := range []string{proxyproto.AdvisoryTag, handoff.RelayTag} {
-		check.Equal(t, tag+", a hidden topic", b.lockThrough(tag, nil, hidden), code.NoPermission)
-		check.Equal(t, tag+", other members", b.lockThrough(tag, nil, harmless), code.Success)
-		check.Equal(t, tag+", a newer proxy", b.lockThrough(tag, marked, hidden), code.Success)
+		via := proxyproto.Header{Tag: tag}
+		check.Equal(t, tag+", a hidden topic", b.lockThrough(via, nil, hidden), code.NoPermission)
+		check.Equal(t, tag+", other members", b.lockThrough(via, nil, harmless), code.Success)
+		check.Equal(t, tag+", a newer proxy", b.lockThrough(via, marked, hidden), code.Success)
 	}
-	check.Equal(t, "a load balancer", b.lockThrough("", nil, hidden), code.Success)
+	check.Equal(t, "a load balancer", b.lockThrough(proxyproto.Header{}, nil, hidden), code.Success)
+	keeper := proxyproto.Header{Tag: handoff.RelayTag, IsDirect: true}
+	check.Equal(t, "a port keeper's own client", b.lockThrough(keeper, nil, hidden), code.Success)
+}
+
+func TestBrokerWithUsersServesNothingThatAnOlderProxyHasNotSeen(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, secured(nil))
+	b.login("root").send("T", 0, "m")
+	via := proxyproto.Header{Tag: proxyproto.AdvisoryTag}
+	for member, want := range map[string]code.Response{"mqSet": code.Success, "MqSet": code.NoPermission} {
+		text := fmt.Sprintf(`{"clientId":"c","consumerGroup":"G",%q:[{"topic":"T","brokerName":"b"}]}`, member)
+		asProxy := credentialsOf("root").Sign(nil, []byte(text))
+		check.Equal(t, member, b.lockThrough(via, asProxy, text), want)
+	}
 }
 
 func TestAckNeedsOnlyTheLeaseOfItsReceipt(t *testing.T) {

@@ -134,6 +134,8 @@ type Conn struct {
 	round      atomic.Int64 // So many bursts lay between the ends of its last two.
 	stopped    atomic.Bool  // The reader must not read. It changes under mu.
 	represents bool         // A proxy has opened the connection for one client.
+	// mayRepresent is set with represents, and also if a port keeper does not rule that out.
+	mayRepresent bool
 
 	activity  activity
 	dismissal dismissal

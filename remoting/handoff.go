@@ -134,7 +134,7 @@ func (c *Conn) handOff(ctx context.Context) error {
 		return errNotMovable
 	}
 	return c.keeper.Pass(&handoff.Conn{TCPConn: socket, State: handoff.State{
-		Started: true, Peer: c.addr.(*net.TCPAddr).AddrPort(), Relayed: c.relayed,
+		Started: true, Peer: c.addr.(*net.TCPAddr).AddrPort(), Relayed: c.relayed, IsDirect: !c.mayRepresent,
 		Heartbeat: heartbeat, Pending: input.pending,
 	}})
 }

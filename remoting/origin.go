@@ -25,8 +25,8 @@ func (cl *Client) Represent(o Origin) {
 	cl.enc = header.Binary
 }
 
-// Represents reports whether a proxy has opened the connection for one client.
-func (c *Conn) Represents() bool { return c.represents }
+// MayRepresent reports whether a proxy may have opened the connection for one client.
+func (c *Conn) MayRepresent() bool { return c.mayRepresent }
 
 // announce writes the PROXY protocol header, if there is an address to announce.
 func (o *Origin) announce(nc *net.TCPConn) error {

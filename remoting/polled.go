@@ -394,6 +394,7 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 	p.conn = c
 	c.adopted = adopted != nil
 	c.relayed = adopted != nil && adopted.Relayed
+	c.mayRepresent = adopted != nil && !adopted.IsDirect
 	if !s.add(c, nc) {
 		_ = unix.Close(fd)
 		return

@@ -472,6 +472,7 @@ func (s *Server) open(nc *net.TCPConn) {
 	c.Secure, c.relayed = secure, proxied.Tag == handoff.RelayTag
 	c.member.Store(member)
 	c.represents = proxied.Tag == proxyproto.AdvisoryTag
+	c.mayRepresent = c.represents || c.relayed && !proxied.IsDirect
 	c.dismissal.byServer = member || c.represents
 	s.serveStream(c, stream, nc)
 }

@@ -61,7 +61,7 @@ type stub struct {
 type echo struct {
 	Name, Peer, Heartbeat, Body string
 	Pulls                       int64
-	Kept                        bool
+	Kept, MayRepresent          bool
 }
 
 func (s *stub) Peers(context.Context) ([]string, error) { return s.Replicas, nil }
@@ -83,7 +83,7 @@ func (s *stub) main() {
 		{Code: code.SendMessage, Serve: func(r *remoting.Request) error {
 			heartbeat, _ := r.Conn.Data.Load().(string)
 			kept := len(r.Body) == 0 && s.Keep > 0 && len(ports.guards) == 0 && ports.listeners[0].Kept()
-			e := echo{s.Name, r.Conn.RemoteAddr(), heartbeat, string(r.Body), pulls.Load(), kept}
+			e := echo{s.Name, r.Conn.RemoteAddr(), heartbeat, string(r.Body), pulls.Load(), kept, r.Conn.MayRepresent()}
 			return r.OK(nil, check.Must(json.Marshal(e)))
 		}},
 		{Code: code.PullMessage, Serve: func(r *remoting.Request) error {

@@ -82,6 +82,30 @@ func TestRelaysClientsOnly(t *testing.T) {
 	}
 }
 
+func TestBrokersCanTellAProxyFromAClient(t *testing.T) {
+	t.Parallel()
+	first := start(t, keptBy(start(t, masterStub)))
+	passed := first.client(t, nil)
+	first.end(unix.SIGTERM)
+	client := remoting.NewClient(nil, nil)
+	t.Cleanup(client.Close)
+	client.Represent(remoting.Origin{Addr: netip.MustParseAddrPort("192.0.2.7:1")})
+	proxy := check.Must(client.Conn(t.Context(), first.Addr))
+	accepted := first.dial(t, nil)
+	servedBy := func(name string) {
+		for what, c := range map[string]*remoting.Conn{"passed": passed, "accepted": accepted, "proxy": proxy} {
+			check.Eventually(t, name+" serves", func() bool { return send(t, c).Name == name })
+			check.Equal(t, what+" at "+name, send(t, c).MayRepresent, c == proxy)
+		}
+	}
+	servedBy("master")
+	first = start(t, *first)
+	servedBy("first")
+	first.client(t, nil)
+	first.end(unix.SIGTERM)
+	servedBy("master")
+}
+
 func TestRelaysTLS(t *testing.T) {
 	t.Parallel()
 	secure := &tls.Config{InsecureSkipVerify: true}

@@ -60,7 +60,7 @@ func relay(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <-ch
 			return false
 		}
 	}
-	replica, err := replicas.dial(ctx, c.Peer, surveyMaxAge)
+	replica, err := replicas.dial(ctx, &c.State, surveyMaxAge)
 	if err != nil {
 		return true
 	}
@@ -77,9 +77,11 @@ func relay(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <-ch
 // readPreamble fills in the state of a new connection and reports whether to relay it.
 func readPreamble(c *handoff.Conn, in *bufio.Reader, proxies membership.ProxyPolicy) bool {
 	c.Started = true
+	c.IsDirect = true
 	c.Peer = c.RemoteAddr().(*net.TCPAddr).AddrPort()
 	if first, _ := in.Peek(1); proxyproto.Starts(first[0]) {
 		h, err := proxyproto.Read(in)
+		c.IsDirect = h.Tag != proxyproto.AdvisoryTag
 		switch {
 		case err != nil || h.Tag == handoff.RelayTag || h.Tag == handoff.DismissTag:
 			return false

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"sync"
 	"time"
 
@@ -62,7 +61,7 @@ type replicas struct {
 
 // dial connects to the best replica and announces the client's address. The choice rests on probes
 // that were sent at most maxAge ago.
-func (r *replicas) dial(ctx context.Context, client netip.AddrPort, maxAge time.Duration) (net.Conn, error) {
+func (r *replicas) dial(ctx context.Context, client *handoff.State, maxAge time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil; clock.Pause(ctx, surveyMaxAge) {
@@ -75,7 +74,9 @@ func (r *replicas) dial(ctx context.Context, client netip.AddrPort, maxAge time.
 		if err != nil {
 			continue
 		}
-		header := r.proxies.Sign(proxyproto.Header{Source: client, Tag: handoff.RelayTag})
+		header := r.proxies.Sign(proxyproto.Header{
+			Source: client.Peer, Tag: handoff.RelayTag, IsDirect: client.IsDirect,
+		})
 		if _, err = nc.Write(header.Bytes()); err == nil {
 			return nc, nil
 		}

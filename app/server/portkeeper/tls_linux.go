@@ -33,7 +33,7 @@ func relayTLS(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(handoff.DismissLimit, cancel) })()
 
 	// The client may have been dismissed just now by the replica that the last survey chose.
-	replica, err := replicas.dial(relaying, c.Peer, 0)
+	replica, err := replicas.dial(relaying, &c.State, 0)
 	if err != nil {
 		return
 	}

@@ -26,12 +26,12 @@ func (f *Forwarder) placeRow(row *route, serve ServeFunc) ServeFunc {
 }
 
 // mayComeFromOlderProxy reports whether a proxy that reads only exact names may have passed a
-// request on. Every proxy refuses the mark from its clients. A port keeper does not say whom it
-// relays. Neither does a replica, but from level 8 on that has made this check itself.
+// request on. Every proxy refuses the mark from its clients. A replica does not say whose
+// request it forwards, but from level 8 on it has made this check itself.
 func (f *Forwarder) mayComeFromOlderProxy(r *remoting.Request) bool {
 	if _, isMarked := r.Ext(rocketmq.SpellingField); isMarked {
 		return false
 	}
 	mayBeUnchecked := isForwarded(r) && f.Level() < format.Level8
-	return r.Conn.Represents() || r.Conn.Relayed() || mayBeUnchecked
+	return r.Conn.MayRepresent() || mayBeUnchecked
 }

@@ -38,6 +38,7 @@ func (p ProxyPolicy) Sign(h proxyproto.Header) proxyproto.Header {
 
 func mac(key []byte, h proxyproto.Header) []byte {
 	h.MAC = ""
+	h.IsDirect = false // A broker of format level 7 skips it, and must get the same sum.
 	sum := hmac.New(sha256.New, key)
 	sum.Write(h.Bytes())
 	return sum.Sum(nil)

@@ -29,6 +29,8 @@ type State struct {
 	Peer netip.AddrPort
 	// Relayed is true if the socket's other end is a port keeper.
 	Relayed bool
+	// IsDirect is true if it is known that no proxy has opened the connection for its client.
+	IsDirect bool
 	// Heartbeat is the client's last heartbeat frame without its length. The receiver serves it
 	// again, without a reply, so that the client stays in its groups.
 	Heartbeat []byte

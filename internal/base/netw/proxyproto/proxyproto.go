@@ -25,9 +25,10 @@ const (
 	// closing the connection.
 	AdvisoryTag = "castor-advisory"
 
-	maxV1Size = 107  // including the line end
-	tagType   = 0xE0 // the first TLV type that is reserved for applications
-	macType   = 0xE1
+	maxV1Size  = 107  // including the line end
+	tagType    = 0xE0 // the first TLV type that is reserved for applications
+	macType    = 0xE1
+	directType = 0xE2
 )
 
 var errHeader = errors.New("bad PROXY header")
@@ -37,6 +38,8 @@ type Header struct {
 	Source netip.AddrPort // the client; zero for LOCAL, UNKNOWN and UNIX headers
 	Tag    string         // the value of TLV 0xE0, if present
 	MAC    string         // the value of TLV 0xE1, if present
+	// IsDirect is TLV 0xE2, with which a port keeper passes on handoff.State.IsDirect.
+	IsDirect bool
 }
 
 // Starts reports whether a stream with this first byte starts with a header.
@@ -81,6 +84,9 @@ func (h Header) Bytes() []byte {
 	}
 	if h.MAC != "" {
 		rest = append(binary.BigEndian.AppendUint16(append(rest, macType), uint16(len(h.MAC))), h.MAC...)
+	}
+	if h.IsDirect {
+		rest = append(rest, directType, 0, 1, 1)
 	}
 	head := append([]byte(Signature), command, family)
 	return append(binary.BigEndian.AppendUint16(head, uint16(len(rest))), rest...)
@@ -143,7 +149,10 @@ func readV2(r *bufio.Reader) (Header, error) {
 	ip, _ := netip.AddrFromSlice(rest[:size])
 	source := netip.AddrPortFrom(ip, binary.BigEndian.Uint16(rest[2*size:]))
 	tlvs := rest[2*size+4:]
-	return Header{Source: source, Tag: findTLV(tlvs, tagType), MAC: findTLV(tlvs, macType)}, nil
+	return Header{
+		Source: source, Tag: findTLV(tlvs, tagType), MAC: findTLV(tlvs, macType),
+		IsDirect: findTLV(tlvs, directType) != "",
+	}, nil
 }
 
 func findTLV(tlvs []byte, kind byte) string {
