@@ -14,8 +14,10 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store/state"
 )
 
 func TestHeartbeatsInOtherFormsAreServed(t *testing.T) {
@@ -47,6 +49,14 @@ func TestMalformedOffsetOfAPullRewindsNothing(t *testing.T) {
 	b.client.ok(code.PullMessage, h, nil)
 	h["sysFlag"] = fmt.Sprint(pullSubscription | pullCommit)
 	b.client.refused(code.PullMessage, h, nil, code.SystemError, "<commitOffset>")
+
+	// Queue 0 of this static topic begins at the physical offset 1, and another group has queue 1.
+	mapping := decode[body.TopicQueueMappingDetail](t, []byte(`{"topic":"T","bname":"b","totalQueues":2,
+		"epoch":1,"hostedQueues":{0:[{"bname":"b","startOffset":1,"endOffset":-1}]}}`))
+	check.NoError(t, b.commit(state.QueueMappingPut(&mapping)))
+	for _, h["queueId"] = range []string{"0", "1"} {
+		b.client.refused(code.PullMessage, h, nil, code.SystemError, "<commitOffset>")
+	}
 }
 
 // lockThrough asks for a lock on a connection that begins with a PROXY header.

@@ -72,6 +72,14 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 		_, remark := remoting.Verdict(debt.Refuse(r.Version))
 		return code.New(code.FlowControl, "%s", remark)
 	}
+	if h.SysFlag&rocketmq.PullCommit != 0 && h.CommitOffset == 0 {
+		// An offset that is absent or malformed must not rewind the queue. Only the header as it
+		// came shows that, so this precedes the translation of a static topic.
+		text, _ := r.Ext("commitOffset")
+		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
+			return brokerapi.MissingField("commitOffset")
+		}
+	}
 	var shift static.Shift
 	if x.Static.Translates(h.Topic, h.Lo) {
 		var task *static.Task
@@ -84,13 +92,6 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 	}
 	// The first attempt of a repeated read has committed. A postponed commit could undo a newer one.
 	commit := h.SysFlag&rocketmq.PullCommit != 0 && !repeated && !r.In(x.Lanes.Deferred)
-	if commit && h.CommitOffset == 0 {
-		// An offset that is absent or malformed must not rewind the queue.
-		text, _ := r.Ext("commitOffset")
-		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
-			return brokerapi.MissingField("commitOffset")
-		}
-	}
 	call := x.ConsumerCall(r)
 	if h.SysFlag&rocketmq.PullSubscription == 0 && isFromStranger(r) {
 		call.Origin = call.Session // It marks the pull as forwarded.
