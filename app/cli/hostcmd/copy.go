@@ -69,11 +69,7 @@ func layOutCopy(run *runs.Run, hosts []string) (layout []copiedGroup, _ error) {
 	isShort := false
 	for _, name := range names {
 		former := formerSettings(run, name)
-		formerHosts := host.SplitHosts(former["hosts"])
-		if i := slices.IndexFunc(hosts, func(h string) bool { return host.HasHost(formerHosts, h) }); i >= 0 {
-			return nil, fmt.Errorf("%s is a host of the cluster that was backed up; a copy needs other hosts", hosts[i])
-		}
-		n := cmp.Or(len(formerHosts), usualHosts)
+		n := cmp.Or(len(host.SplitHosts(former["hosts"])), usualHosts)
 		if len(names) == 1 && former["sites"] == "" {
 			n = len(hosts)
 		}
@@ -114,14 +110,37 @@ func copyGroup(backup *runs.Group, former map[string]string, hosts []string) cop
 	return g
 }
 
-// checkAddress fails for a floating IP that the copy would take away from the original.
-func checkAddress(run *runs.Run, address string) error {
-	for _, name := range run.Names() {
-		if address != "" && address == formerSettings(run, name)["floatingIP"] {
-			return fmt.Errorf("%s is a floating IP of the cluster that was backed up; a copy needs another", address)
+// checkApart fails if a copy would take a host or an address of the original, which some files of
+// its folder describe. The copy would replace the files of such a host, and its applications would
+// reach the original at such an address, with passwords that are valid there.
+func checkApart(original map[string]string, hosts []string, settings map[string]string) error {
+	for _, path := range slices.Sorted(maps.Keys(original)) {
+		if path == authKeyFile {
+			continue
+		}
+		other, _ := valuesOf([]byte(original[path])) // A damaged file names nothing.
+		for _, h := range hosts {
+			if host.HasHost(host.SplitHosts(other["hosts"]), h) {
+				return fmt.Errorf("%s is a host of the cluster that was backed up; a copy needs other hosts", h)
+			}
+		}
+		for _, address := range addressesIn(settings) {
+			if slices.Contains(addressesIn(other), address) {
+				return fmt.Errorf("%s is an address of the cluster that was backed up; a copy needs another", address)
+			}
 		}
 	}
 	return nil
+}
+
+// addressesIn returns the addresses in front of the hosts of a broker group, in lower case.
+func addressesIn(settings map[string]string) (addresses []string) {
+	for _, key := range []string{"floatingIP", "dnsName", "groupAddress", host.Broker + ".groupAddress"} {
+		if settings[key] != "" {
+			addresses = append(addresses, strings.ToLower(settings[key]))
+		}
+	}
+	return addresses
 }
 
 // isInherited reports whether a copy takes a setting of the original's files. It takes those that

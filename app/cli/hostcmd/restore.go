@@ -2,6 +2,7 @@ package hostcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -134,7 +135,8 @@ func planCopy(o initOptions, from source, now time.Time) (*clusterFiles, error) 
 	if existing[settingsFile] != nil && before[host.IdentityKey] == "" {
 		return nil, fmt.Errorf("%s is the folder of another cluster; give a new -dir for the copy", o.dir)
 	}
-	layout, err := layOutCopy(from.Run, o.hosts)
+	hosts := o.hosts
+	layout, err := layOutCopy(from.Run, hosts)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +161,9 @@ func planCopy(o initOptions, from source, now time.Time) (*clusterFiles, error) 
 	if len(c.groups) > len(o.newGroups) {
 		return nil, fmt.Errorf("%s has broker groups that the backup lacks; give a new -dir for the copy", o.dir)
 	}
-	return c, checkAddress(from.Run, c.settings["floatingIP"])
+	// The original may have got further hosts and addresses since the backup.
+	present, err := (&location.Location{Key: from.key}).Description()
+	return c, cmp.Or(err, checkApart(from.Files, hosts, c.settings), checkApart(present, hosts, c.settings))
 }
 
 // planFormerKeys appends the keys of a backup's passwords to the folder's. The first master

@@ -100,7 +100,7 @@ func TestACopyIsRefusedWhereItCouldHarm(t *testing.T) {
 	drill.refusesToRestore(from, "r0 r1 r2 r3 r4 r5 r6", "name 3 hosts")
 	drill.refusesToRestore(from, "r0 r1 r2 r3 r4 a", "a is a host of the cluster that was backed up")
 	drill.refusesToRestore(from, "r0 r1 r2 r3 r4 r0", "r0 is named twice")
-	drill.refusesToRestore(from, "r0 r1 r2 r3 r4 r5 -address 10.0.0.9", "is a floating IP of the cluster")
+	drill.refusesToRestore(from, "r0 r1 r2 r3 r4 r5 -address 10.0.0.9", "is an address of the cluster")
 	drill.refusesToRestore(from, "", "name the hosts of a copy")
 	drill.refusesToRestore(from, "r0@east r1 r2", "name it without one")
 	drill.refusesToRestore(from, "r0 r1 r2 -group g", "leave -group and -beside out")
@@ -111,6 +111,25 @@ func TestACopyIsRefusedWhereItCouldHarm(t *testing.T) {
 	check.Must(drill.restore(from, "r0 r1 r2 r3 r4 r5"))
 	drill.refusesToRestore(original.backUp("broker-a"), "r0 r1 r2", "has broker groups that the backup lacks")
 	drill.refuses("a -from nowhere", "is no folder or bucket")
+}
+
+func TestACopyTakesNoHostOrAddressThatTheOriginalHasOrHad(t *testing.T) {
+	original, drill := newFolder(t), newFolder(t)
+	original.init("a b c -name mq.example.com -set groupAddress=balancer:10911")
+	from := original.backUp("broker-a")
+	original.init("b c d")
+	original.init("e f g -group broker-b -address 10.0.0.9")
+	for line, want := range map[string]string{
+		"a":                          "a is a host of the cluster",
+		"d":                          "d is a host of the cluster",
+		"r0 r1 F":                    "F is a host of the cluster",
+		"r0 r1 r2 -address 10.0.0.9": "10.0.0.9 is an address of the cluster",
+		"r0 -name MQ.example.com":    "is an address of the cluster",
+		"r0 r1 r2 -set broker.groupAddress=balancer:10911": "balancer:10911 is an address of the cluster",
+	} {
+		newFolder(t).refusesToRestore(from, line, want)
+	}
+	check.Must(drill.restore(from, "r0 r1 r2 -name drill.example.com -set groupAddress=balancer:20911"))
 }
 
 func TestTheClustersOwnFolderGetsTheFormerKeyOfThePasswords(t *testing.T) {
