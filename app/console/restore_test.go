@@ -4,6 +4,7 @@ import (
 	"html"
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -36,4 +37,18 @@ func TestHistoryRestoresADeletedTopic(t *testing.T) {
 	v.shows(page, "Topic:kept a Restored 1 1 ")
 	v.expect("GET /restore?subject=Topic:<b>", "", "no deletion of Topic:&lt;b&gt;")
 	v.expect("GET /restore?subject=Topic:", "", "names neither")
+}
+
+func TestARestorationIsAskedAgainIfABrokerGroupHasGone(t *testing.T) {
+	c, _, cfg := twoGroups(t, nil)
+	third := c.AddBroker(testcluster.Keys{"brokerName": "c"})
+	c.AwaitRoute("c")
+	v := visit(t, Config{Admin: cfg})
+	v.createTopic("kept")
+	v.expect("POST /topic/delete?topic=kept", "confirmed=yes", "Done")
+	_, page := v.do("GET /restore?subject=Topic:kept", "")
+	_, content, _ := strings.Cut(page, "<main")
+	form := html.UnescapeString(regexp.MustCompile(`/restore\?id=[^"]*`).FindString(content))
+	c.Crash(third)
+	v.submit(form, hiddenFields(content), "nothing was done yet.* a Not restored")
 }
