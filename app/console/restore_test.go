@@ -48,7 +48,7 @@ func TestARestorationIsAskedAgainIfABrokerGroupHasGone(t *testing.T) {
 	v.expect("POST /topic/delete?topic=kept", "confirmed=yes", "Done")
 	_, page := v.do("GET /restore?subject=Topic:kept", "")
 	_, content, _ := strings.Cut(page, "<main")
-	form := html.UnescapeString(regexp.MustCompile(`/restore\?id=[^"]*`).FindString(content))
 	c.Crash(third)
-	v.submit(form, hiddenFields(content), "nothing was done yet.* a Not restored")
+	// The form's id may be one that only the lost broker group knows.
+	v.submit("/restore?subject=Topic:kept", hiddenFields(content), "nothing was done yet.* a Not restored")
 }
