@@ -92,10 +92,12 @@ func (c *Client) readableQueues(ctx context.Context, b Broker, topic string) (sp
 			continue
 		}
 		s := Span{Queue: q}
-		if s.Begin, err = c.MinOffset(ctx, q); err != nil {
+		s.Begin, err = c.MinOffset(ctx, q)
+		if err != nil {
 			return nil, err
 		}
-		if s.End, err = c.MaxOffset(ctx, q); err != nil {
+		s.End, err = c.MaxOffset(ctx, q)
+		if err != nil {
 			return nil, err
 		}
 		spans = append(spans, s)
