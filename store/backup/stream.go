@@ -22,6 +22,7 @@ type stream struct {
 	pending                   []byte // encoded but not yet returned
 	frames                    []byte // The memory of pending.
 	scratch                   []byte
+	answered                  time.Time // When fill last ended.
 	pace                      pace
 }
 
@@ -41,6 +42,9 @@ func (s *stream) next() ([]byte, error) {
 // fill encodes the frames of one reply, which ends with the snapshot or with a segment at the latest.
 func (s *stream) fill() error {
 	s.frames = s.frames[:0]
+	asked := time.Now()
+	away := asked.Sub(s.answered)
+	defer func() { s.answered = time.Now() }()
 	for len(s.frames)+stepSize <= chunkSize && !s.isRead() {
 		began := time.Now()
 		if err := s.readPayload(); err != nil {
@@ -48,8 +52,12 @@ func (s *stream) fill() error {
 		}
 		s.frames = s.appendFrame(s.frames, s.scratch)
 		s.pending = s.frames
-		time.Sleep(s.pace.pauseAfter(began, time.Now(), s.log.End()))
-		if s.snapshotOffset == s.manifest.SnapshotSize && s.logOffset%s.manifest.SegmentSize == 0 {
+		pause := s.pace.pauseAfter(began, time.Now(), s.log.End())
+		time.Sleep(pause)
+		// A large reply keeps a processor for milliseconds. Only a distant client needs it to get on.
+		isEnough := pause > 0 && time.Since(asked) >= away
+		isAtBoundary := s.snapshotOffset == s.manifest.SnapshotSize && s.logOffset%s.manifest.SegmentSize == 0
+		if isEnough || isAtBoundary {
 			break
 		}
 	}
