@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/store/backup"
 	"github.com/castor-mq/castor/store/cold/objstore"
 )
 
@@ -70,7 +72,8 @@ func (s *Set) spare(ctx context.Context, keep int, data map[string]objstore.Obje
 	if err != nil {
 		return nil, err
 	}
-	for ; keep > 0 && len(found) > 0; found = found[1:] {
+	var complete []*Run // The newest is first.
+	for ; len(complete) < keep && len(found) > 0; found = found[1:] {
 		run, err := s.readRun(ctx, found[0])
 		if err != nil {
 			return nil, fmt.Errorf("cannot tell what a kept run needs; restore or remove it: %w", err)
@@ -79,10 +82,45 @@ func (s *Set) spare(ctx context.Context, keep int, data map[string]objstore.Obje
 			delete(data, key)
 		}
 		if len(run.Lacks) == 0 {
-			keep--
+			complete = append(complete, run)
 		}
 	}
-	return found, nil
+	return found, s.checkSuccessor(ctx, complete, found)
+}
+
+// checkSuccessor fails if an old run might be restored where the kept ones cannot (R5). It reads only the objects that
+// some old run does without, which for the oldest kept run are usually those of one backup.
+func (s *Set) checkSuccessor(ctx context.Context, kept []*Run, old []objstore.Object) error {
+	listings := map[string]int{} // The number of complete old runs that list each key.
+	complete := 0
+	for _, o := range old {
+		run, err := s.readRun(ctx, o)
+		if err != nil && !errors.Is(err, backup.ErrDamaged) {
+			return err
+		}
+		if err == nil && len(run.Lacks) == 0 {
+			complete++
+			for _, key := range run.keys() {
+				listings[key]++
+			}
+		}
+	}
+	check := func(run *Run) error {
+		var data bytes.Buffer
+		for _, key := range run.keys() {
+			if listings[key] == complete {
+				continue
+			}
+			if err := s.readData(ctx, &data, key); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if complete == 0 || check(kept[len(kept)-1]) == nil {
+		return nil
+	}
+	return check(kept[0])
 }
 
 // tidy removes the signs and the unfinished uploads of killed commands.

@@ -115,3 +115,23 @@ func TestABackupBesidePruningReusesNothingThatIsRemoved(t *testing.T) {
 	check.NoError(t, c.backUpAndPrune(1))
 	c.wantRuns(2)
 }
+
+func TestPruningKeepsTheLastRunThatCanBeRestored(t *testing.T) {
+	c := newCluster(t, "a")
+	sound := c.backUp()
+	c.brokers["a"].write("more", 2*perSegment)
+	later := c.backUp().Groups[0].Log
+	harmed := later[len(later)-1]
+	data := c.read(harmed)
+	data[len(data)/2]++
+	check.NoError(t, c.put(t.Context(), harmed, data))
+	for range 2 {
+		wantError(t, c.backUpAndPrune(1), "remove that object")
+	}
+	check.Must(c.restore(&check.Must(c.Find(t.Context(), sound.ID)).Groups[0]))
+
+	check.NoError(t, c.objects.Delete(t.Context(), harmed))
+	check.NoError(t, c.backUpAndPrune(2)) // The older of the two lacks that object.
+	check.NoError(t, c.backUpAndPrune(1))
+	c.wantRuns(1)
+}

@@ -11,6 +11,7 @@
 //	R4 Each command announces itself before it looks at the set. Pruning does not begin beside
 //	   another command. A backup that begins beside it reuses only what the newest complete run
 //	   lists, which pruning keeps.
+//	R5 If a complete run could be restored before pruning, one can afterwards.
 //
 // Formats: docs/internals/format/backup.md. Start reading at Set.Begin.
 package runs
