@@ -35,6 +35,9 @@ type (
 // OnceValue is sync.OnceValue.
 func OnceValue[T any](f func() T) func() T { return sync.OnceValue(f) }
 
+// OnceValues is sync.OnceValues.
+func OnceValues[A, B any](f func() (A, B)) func() (A, B) { return sync.OnceValues(f) }
+
 // Mutex replaces sync.Mutex.
 type Mutex = RWMutex
 
@@ -105,3 +108,11 @@ func (m *RWMutex) RUnlock() {
 	m.readers--
 	m.changed.Broadcast()
 }
+
+// RLocker returns a lock whose methods call RLock and RUnlock.
+func (m *RWMutex) RLocker() sync.Locker { return (*readLocker)(m) }
+
+type readLocker RWMutex
+
+func (r *readLocker) Lock()   { (*RWMutex)(r).RLock() }
+func (r *readLocker) Unlock() { (*RWMutex)(r).RUnlock() }
