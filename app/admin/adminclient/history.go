@@ -167,9 +167,8 @@ func ChangedReplica(e *adminext.Event) string {
 }
 
 func isOfOneReplica(c adminext.ValueChange) bool {
-	return !slices.ContainsFunc(conf.Keys(&conf.Broker{}), func(k conf.Key) bool {
-		return k.Name == c.Key && k.Scope == conf.GroupScope
-	})
+	_, isOfGroup := conf.GroupKey(c.Key)
+	return !isOfGroup
 }
 
 // ChangeLines returns a line for each value of an event. A dash stands for no value.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 
+	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/castor-mq/castor/app/cli/backupcmd/location"
@@ -40,7 +40,7 @@ func backUpCluster(ctx context.Context, src *source, o location.Options, keep in
 		return err
 	}
 	defer job.Close(ctx)
-	failures := copyGroups(ctx, src, job, groups, &lockedWriter{out: stderr})
+	failures := copyGroups(ctx, src, job, groups, zapcore.Lock(zapcore.AddSync(stderr)))
 	run, err := job.Finish(ctx)
 	if err != nil || len(run.Groups) == 0 {
 		return errors.Join(failures, err)
@@ -101,16 +101,4 @@ func prune(ctx context.Context, job *runs.Job, keep int, stderr io.Writer) error
 			printable.Size(pruned.Bytes), pruned.Runs)
 	}
 	return nil
-}
-
-// lockedWriter lets several goroutines print.
-type lockedWriter struct {
-	mu  sync.Mutex
-	out io.Writer
-}
-
-func (w *lockedWriter) Write(p []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.out.Write(p)
 }

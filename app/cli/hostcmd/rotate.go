@@ -105,10 +105,11 @@ func (r *rotator) readFolder() (err error) {
 	}
 	groups, err := readGroups(r.dir)
 	r.hosts = hostsIn(r.shared[settingsFile])
+	firstHostsErr := host.CheckHosts(r.hosts)
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		r.hosts = append(r.hosts, hostsIn(groups[name])...)
 	}
-	return cmp.Or(err, host.CheckHosts(hostsIn(r.shared[settingsFile])), (&initOptions{hosts: r.hosts}).checkFolders())
+	return cmp.Or(err, firstHostsErr, (&initOptions{hosts: r.hosts}).checkFolders())
 }
 
 // readState reads an unfinished rotation, or plans a new one.
