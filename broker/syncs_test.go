@@ -42,10 +42,15 @@ func oneQueue(topic string) rawHeader {
 }
 
 func TestHeartbeatWithManyNewGroupsTakesFewSyncs(t *testing.T) {
-	// On a quick disk, the request of a sole client makes its own syncs.
-	for _, delay := range []time.Duration{0, 10 * time.Millisecond} {
+	// On a quick disk, the request of a sole client makes its own syncs. Even that disk takes some time,
+	// or the flusher could make any number of them while the request is still appending.
+	for _, delay := range []time.Duration{time.Microsecond, 10 * time.Millisecond} {
 		t.Run(delay.String(), func(t *testing.T) {
 			withCountedSyncs(t, delay, func(b *smallBroker, syncs *atomic.Int64) {
+				for range 32 { // These make the client the sole one.
+					b.client.ok(code.SendMessage, sendToQueueZero("T"), "x")
+				}
+				syncs.Store(0)
 				beat := &body.HeartbeatData{ClientID: "c"}
 				for i := range 100 {
 					beat.ConsumerDataSet = append(beat.ConsumerDataSet,
