@@ -23,7 +23,7 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// The recipes of docs/deploy/security.md run on processes, because the command decides local mode.
+// The recipes of the manual run on processes, because the command decides local mode.
 func TestTheRecipesForAccessControlRefuseNoRequest(t *testing.T) {
 	t.Parallel()
 	for name, local := range map[string]bool{"separate proxy": false, "local proxies": true} {
@@ -98,7 +98,9 @@ var groups = []string{dev.Group, "broker-b"}
 
 func startSite(t *testing.T, local bool) *site {
 	s := &site{T: t, cluster: testcluster.Start(t, testcluster.Options{Controllers: 1})}
-	s.manual = string(check.Must(os.ReadFile("../docs/deploy/security.md")))
+	for _, page := range []string{"../docs/deploy/security.md", "../docs/deploy/daemons.md"} {
+		s.manual += string(check.Must(os.ReadFile(page)))
+	}
 	for i, group := range []string{groups[0], groups[0], groups[1]} {
 		s.brokers = append(s.brokers, &server{group: group, Process: testcluster.NewProcess(t, "broker",
 			fmt.Sprint("broker", i), keys{

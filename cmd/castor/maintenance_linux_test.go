@@ -3,14 +3,12 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/testkit/manual"
 )
 
 // wholeCluster runs the cluster of conf/ha, stops it with the commands in place of STOP, and starts
@@ -38,12 +36,8 @@ STOP
 func TestManualStopsAndStartsTheWholeCluster(t *testing.T) {
 	c := install(t, 96)
 	check.NoError(t, os.CopyFS(filepath.Join(c.dir, "ha"), os.DirFS(filepath.Join(repositoryRoot, "conf/ha"))))
-	blocks := manual.Blocks(manual.Pages(t, repositoryRoot)["docs/operate/maintenance.md"])
-	i := slices.IndexFunc(blocks, func(block string) bool { return strings.Contains(block, "mqshutdown") })
-	if i < 0 {
-		t.Fatal("the page has no block that stops the cluster")
-	}
-	shell := c.shell("exec >cluster.log 2>&1\n" + strings.ReplaceAll(wholeCluster, "STOP", blocks[i]))
+	stop := printed(t, daemonsPage, "Stopping and starting the whole cluster")[0]
+	shell := c.shell("exec >cluster.log 2>&1\n" + strings.ReplaceAll(wholeCluster, "STOP", stop))
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	check.NoError(t, shell.Start())
 	killGroup := func() { _ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }

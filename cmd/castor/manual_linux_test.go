@@ -142,7 +142,7 @@ func TestManualRecipes(t *testing.T) {
 }
 
 func TestManualRecipesWithUsers(t *testing.T) {
-	settings := printed(t, "docs/deploy/security.md", "Users and ACLs")[0]
+	settings := printed(t, "docs/deploy/security.md", "Turning users on")[0]
 	install(t, 199).follow(recipeSetup+"cat >>conf/broker.conf <<'END'\n"+settings+"END\n", protectedRecipes)
 }
 

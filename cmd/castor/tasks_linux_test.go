@@ -32,7 +32,6 @@ const (
 	tutorialPage = "docs/start/tutorial.md"
 	daemonsPage  = "docs/deploy/daemons.md"
 	replicasPage = "docs/operate/replicas.md"
-	backupPage   = "docs/operate/backup.md"
 	sizingPage   = "docs/operate/sizing.md"
 )
 
@@ -108,12 +107,13 @@ const (
 func TestReplacingAndMovingReplicas(t *testing.T) {
 	c := install(t, 81)
 	c.perform(
-		printed(t, replicasPage, "Replace its disk"),
+		printed(t, daemonsPage, "Replacing a broker's disk"),
 		[]string{"result disk bin/castor status", "lose broker-2", "retry bin/mqadmin sendMessage -t Orders -p second"},
-		printed(t, replicasPage, "Replace its machine"),
+		printed(t, daemonsPage, "Replacing a broker's machine"),
 		[]string{"result machine bin/castor status", "result id cat data/broker-1/store/brokerIdentity"},
-		printed(t, replicasPage, "Move it with its store"),
+		printed(t, daemonsPage, "Moving a broker with its store"),
 		[]string{"result moved bin/castor status", "cmp id.log data/broker-4/store/brokerIdentity"},
+		[]string{`castor() { bin/castor "$@"; }`},
 		printed(t, replicasPage, "How long the copy takes"),
 		[]string{
 			"result keys cat conf/ha/broker-[034].conf",
@@ -135,7 +135,7 @@ func TestReplacingAndMovingReplicas(t *testing.T) {
 func TestRestoringOneGroupOfTwo(t *testing.T) {
 	c := install(t, 82)
 	const send = "retry bin/mqadmin sendMessage -i 0 "
-	restore := printed(t, backupPage, "Restore")
+	restore := printed(t, daemonsPage, "Restoring a broker group")
 	c.perform(
 		[]string{
 			"sed 's/broker-a/broker-b/; s/=1091/=1101/; s/=5560/=5565/; s/broker-0/broker-b/; /^minInSync/d' \\",
@@ -145,7 +145,7 @@ func TestRestoringOneGroupOfTwo(t *testing.T) {
 			"bin/castor group add broker-b -yes -incomplete",
 			send + "-t Orders -b broker-b -p other",
 		},
-		printed(t, backupPage, "Back up"),
+		printed(t, daemonsPage, "Backing up a broker group"),
 		[]string{
 			send + "-t Orders -b broker-a -p lost",
 			"bin/mqadmin updateTopic -c DefaultCluster -t Refunds",
@@ -233,7 +233,7 @@ func TestSizingPredictsTheDisk(t *testing.T) {
 	prepared := logEnd()
 	c.popOrders(pops)
 	perPop := (logEnd() - prepared) / pops
-	trial := strings.NewReplacer("127.0.0.1", "HOST", "bin/", "./", "-seconds 10", "-messages 100")
+	trial := strings.NewReplacer("mq0", "HOST", "castor ", "./castor ", "-seconds 10", "-messages 100")
 	c.run("set -e\n"+trial.Replace(printed(t, sizingPage, "Rate and processors")[0]), 0, "100 messages")
 	c.run("sh mqshutdown broker", 0, "OK")
 

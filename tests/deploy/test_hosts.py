@@ -185,7 +185,7 @@ class HostsTest(SiteTest):
             settings = " ".join([*SMALL, f"storePathRootDir={store}/store"])
             self.on(name, f"install -d -o castor {store}/store; sed -i /^storePathRootDir/d /etc/castor/broker.conf; "
                           f"printf '%s\\n' {settings} >>/etc/castor/broker.conf")
-            self.on(name, recipe("deploy/install.md", "Three machines").replace("ID=n0", f"ID=n{number}"))
+            self.on(name, recipe("deploy/daemons.md", "Three machines").replace("ID=n0", f"ID=n{number}"))
             self.on(name, f"test -d {store}/store/commitlog")
         names = "export NAMESRV_ADDR='mq0:9876;mq1:9876;mq2:9876'; "
         self.operate(names + "castor status -wait 2m; mqadmin updateTopic -c DefaultCluster -t Orders")

@@ -1,4 +1,4 @@
-"""Runs the tutorial and the pages on daemons, installing and backups on the unpacked archive."""
+"""Runs the tutorial and the pages on daemons and installing on the unpacked archive."""
 
 import re
 
@@ -73,7 +73,7 @@ class ManualTest(DeploymentTest):
             curl -fsS 127.0.0.1:8082 | grep -c broker-a
         """
         script = START_DAEMONS + steps("Send a message", "Consume it")
-        script += steps("Add the proxy and the console", "Monitor", page=INSTALL)
+        script += steps("Add the proxy and the console", "Monitor", page=DAEMONS)
         script += FAIL_OVER + monitored
         output = machine.sh(script + STOP_DAEMONS)
         self.assertEqual(re.findall(BODIES, output), ["first", "second", "third"] * 2, output)
@@ -84,7 +84,7 @@ class ManualTest(DeploymentTest):
 
     def test_backup_across_a_failover_restores_into_a_new_cluster(self):
         old, new = self.installed(), self.installed()
-        restore = recipe("operate/backup.md", "Restore into a new cluster")
+        restore = recipe(DAEMONS, "Restoring into a new cluster")
         fill = "bin/castor bench send -n $NAMESRV_ADDR -t Bulk -size 16384 -messages 2000 -seconds 60\n"
         output = old.sh(START_DAEMONS + steps("Send a message") + fill + KILL_MASTER_DURING_BACKUP)
         self.assertIn("starting over", output)
@@ -93,7 +93,7 @@ class ManualTest(DeploymentTest):
         self.assertIn("already exists", old.sh("! bin/castor backup -g broker-a -o broker-a.backup"))
         self.assertIn('group "other"', old.sh("! bin/castor backup -g other -o other.backup"))
         self.assertIn("not empty", old.sh("! " + restore.splitlines()[0]))
-        self.assertIn("verified", old.sh("rm broker-a.backup\n" + recipe("operate/backup.md", "Back up")))
+        self.assertIn("verified", old.sh("rm broker-a.backup\n" + recipe(DAEMONS, "Backing up a broker group")))
         self.assertEqual(old.sh("stat -c '%a %n' *.backup*"), "600 broker-a.backup\n")
         old.sh("bin/castor backup -b 127.0.0.1:10931 -o - | bin/castor restore -i - -dir copy")
         self.assertIn("no problem found", old.sh("bin/castor doctor -dir copy"))

@@ -128,7 +128,7 @@ class PackageTest(DeploymentTest):
         for number, machine in enumerate(machines.values()):
             machine.copy(DIST / f"castor_{VERSION}_linux_amd64.deb", f"/home/castor_{VERSION}_linux_amd64.deb")
             # systemd is not running, so the units are only enabled, and the test runs their commands.
-            script = recipe("deploy/install.md", "Three machines")
+            script = recipe("deploy/daemons.md", "Three machines")
             machine.sh(script.replace("ID=n0", f"ID=n{number}").replace(" --now", ""))
             self.assertNotIn("castor", machine.sh("systemd-analyze verify /lib/systemd/system/castor-*.service"))
             for role in ("namesrv", "controller", "proxy", "console", "broker"):  # fail_over stops the last one.
