@@ -42,13 +42,13 @@ class ReadmeTest(unittest.TestCase):
     def test_every_block_runs_without_a_complaint(self) -> None:
         text = (self.checkout / "README.md").read_text()
         blocks = re.findall(r"^ *```\w*\n(.*?)^ *```", text, re.DOTALL | re.MULTILINE)
-        dev, demonstration, application, greeting, test, package, join, move, back = map(textwrap.dedent, blocks)
+        dev, test, demonstration, application, greeting, package, cluster = map(textwrap.dedent, blocks)
         self.assertEqual((dev, test), ("make dev\n", "make test\n"))
-        # The move needs further hosts. Other tests run the pages from which its commands come.
+        # The cluster needs further hosts. test_hosts.py runs the section from which its commands come.
         self.assertIn("scripts/release", self.shell(f"{package.splitlines()[0]} --dry-run"))
-        for page, commands in ("deploy/hosts.md", join[join.index("for host"):]), ("migrate/move.md", move + back):
-            for line in commands.splitlines():
-                self.assertIn(f"{line}\n", (self.checkout / "docs" / page).read_text())
+        folder, commands = cluster.split("\n", 1)
+        three_hosts = "".join(manual.blocks("deploy/hosts.md", "Three hosts"))
+        self.assertEqual(commands, re.sub(r" -address \S+", "", three_hosts))
         required = re.findall(r"^go (\d+\.\d+)", (self.checkout / "go.mod").read_text(), re.MULTILINE)
         self.assertEqual(re.findall(r"\bGo (\d+\.\d+)", text), required)
 
@@ -66,6 +66,8 @@ class ReadmeTest(unittest.TestCase):
 
         printed = self.shell(application)
         self.assertEqual(printed, greeting)
+        init = f"PATH=$PWD/bin:$PATH; {folder}; {commands.splitlines()[0]}"
+        self.assertIn("ssh mq2 sudo mq2/install", self.shell(init))
         self.assertIn("all 3 replicas", self.shell("bin/castor status -n 127.0.0.1:9876"))
         self.assertIn("broker-a", self.shell("curl -fsS 127.0.0.1:8082"))
         self.check_what_an_operator_gains()
