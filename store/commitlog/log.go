@@ -3,7 +3,7 @@
 // # What it owns
 //
 // The segment files, the append position, the flush position. A segment is a file named by its base offset (20 digits),
-// allocated to its full size before it is used, and mapped for reading while it is near the end of the log. Appends gather in
+// allocated to its full size before it is used, and mapped while its records are read from memory. Appends gather in
 // memory and are written with one pwrite for many (Write): a store into a mapping costs a page fault for every page, several times
 // what the copy by the kernel does (docs/internals/design-choices.md).
 //
@@ -94,10 +94,10 @@ type Config struct {
 	SegmentSize int64 // bytes; the same for every segment of a store (mappedFileSizeCommitLog)
 	// Window is how many bytes ahead of the end are zeroed; the preparer goes on when half of them are used up. 0 means 2 MiB.
 	Window int64
-	// HotBytes is how far behind the end reads go through the mapping; older ranges are read with pread.
+	// HotBytes is how far behind the end the log is expected to be in memory. Older ranges have to be loaded first.
 	// 0 means a quarter of the memory limit, at most 1 GiB.
 	HotBytes int64
-	// ReadAheadBytes bounds the older ranges that are mapped for the readers of a backlog. 0 means an eighth of the
+	// ReadAheadBytes bounds the older ranges that are loaded for the readers of a backlog. 0 means an eighth of the
 	// memory limit, at most 256 MiB.
 	ReadAheadBytes int64
 	// CacheBytes is how far behind the end those ranges may stay in the page cache afterwards. 0 means half the memory.

@@ -116,11 +116,14 @@ func (l *Log) takeSpare() *segment {
 
 // unmapCold lets go of the mappings that no read will use any more.
 func (l *Log) unmapCold() {
-	cold := l.End() - l.cfg.HotBytes
 	for _, s := range l.all() {
-		if s.end <= cold {
-			s.letGo()
-		}
+		l.unmapIfCold(s)
+	}
+}
+
+func (l *Log) unmapIfCold(s *segment) {
+	if s.mapped.Load() != nil && s.end <= l.End()-l.cfg.HotBytes {
+		s.unmap()
 	}
 }
 

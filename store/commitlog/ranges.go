@@ -10,8 +10,8 @@ type Range struct {
 // It calls accept with the copy of each, and ends before one that is refused or cannot be read. Like
 // AppendRange, it may block for ranges that are not resident.
 func (l *Log) AppendRanges(dst []byte, ranges []Range, accept func(i int, b []byte) bool) ([]byte, int) {
-	if s, n := l.mappedRun(ranges); n > 0 && s.pin() {
-		if out, n, err := l.appendMapped(dst, s, ranges[:n], accept); err == nil {
+	if m, n := l.pinResident(ranges); m != nil {
+		if out, n, err := l.appendMapped(dst, m, ranges[:n], accept); err == nil {
 			return out, n
 		}
 	}
@@ -31,18 +31,22 @@ func (l *Log) AppendRanges(dst []byte, ranges []Range, accept func(i int, b []by
 	return dst, n
 }
 
-// mappedRun returns how many of the first ranges can be read from one mapping.
-func (l *Log) mappedRun(ranges []Range) (s *segment, n int) {
-	first := ranges[0].Offset
-	if s = l.mappingOf(ranges[0]); s == nil {
+// pinResident returns how many of the first ranges are resident in one segment, and its pinned mapping. That is nil if
+// none can be read from there.
+func (l *Log) pinResident(ranges []Range) (m *mapping, n int) {
+	s := l.segmentOf(ranges[0].Offset)
+	if s == nil || l.cfg.NoMapping {
 		return nil, 0
 	}
 	end := min(s.end, l.End())
 	for _, r := range ranges {
-		if r.Offset < first || r.Size < 0 || int64(r.Size) > end-r.Offset {
+		if r.Offset < s.base || r.Size < 0 || int64(r.Size) > end-r.Offset || !l.isResident(s, r) {
 			break
 		}
 		n++
 	}
-	return s, n
+	if n == 0 {
+		return nil, 0
+	}
+	return s.pin(), n
 }

@@ -63,8 +63,8 @@ func (l *Log) appendRange(dst []byte, offset int64, n int, readAt func(f vfs.Fil
 		return dst, err
 	}
 	at := offset - s.base
-	if mapped := l.mappingOf(Range{offset, n}); mapped != nil && mapped.pin() {
-		if out, _, err := l.appendMapped(dst, mapped, []Range{{offset, n}}, nil); err == nil {
+	if m, _ := l.pinResident([]Range{{offset, n}}); m != nil {
+		if out, _, err := l.appendMapped(dst, m, []Range{{offset, n}}, nil); err == nil {
 			return out, nil
 		}
 	}
@@ -134,8 +134,8 @@ func (l *Log) Scan(from, to int64, f func(offset int64, v *message.View) error) 
 		n := min(to, s.end) - from
 		var next int64
 		var err error
-		if l.Hot(from) && !l.cfg.NoMapping && s.pin() {
-			next, err = l.scanMapped(s, at, n, v, f)
+		if m := l.pinHot(s, from); m != nil {
+			next, err = l.scanMapped(m, at, n, v, f)
 		} else {
 			if buf == nil {
 				buf = make([]byte, min(scanChunk, to-from))
@@ -151,6 +151,14 @@ func (l *Log) Scan(from, to int64, f func(offset int64, v *message.View) error) 
 		from = next
 	}
 	return from, nil
+}
+
+// pinHot returns the pinned mapping of a segment if an offset in it is hot, and otherwise nil.
+func (l *Log) pinHot(s *segment, offset int64) *mapping {
+	if !l.Hot(offset) || l.cfg.NoMapping {
+		return nil
+	}
+	return s.pin()
 }
 
 // scanFile scans one chunk that is read from the file.

@@ -13,10 +13,13 @@ import (
 
 // This file brings old records into memory for the readers of queues.
 //
+// Whatever is in memory is read from its segment's mapping. A poller must not wait for the disk, so the log has to know
+// that in advance. It does for the hot range, which it has just written, and for the windows that it has loaded.
+//
 // The records of one queue lie scattered between those of others, so no single reader looks sequential. The log
 // therefore adds up what all readers want of each window of a segment. Once that would cost more in single reads
-// than the whole window does, the window is loaded and mapped, and is read as the hot range is. If it is in such
-// demand again, the next windows are loaded in the background. Readers who want less get only their own pages.
+// than the whole window does, the window is loaded. If it is in such demand again, the next windows are loaded in
+// the background. Readers who want less get only their own pages.
 //
 // A write of the log can wait behind all requests that the disk has queued. While the log grows, each reader
 // therefore has only one small request there at a time, or all of them together one for a huge page.
@@ -41,9 +44,9 @@ const (
 type window struct {
 	// demand holds the number of a period in its upper half, and the cost of that period's reads in the lower.
 	demand atomic.Uint64
-	// loaded is nil unless the window is in memory. It has no file, and ends at or before the end of the log.
-	loaded  atomic.Pointer[segment]
-	loading sync.Mutex // It is held while loaded changes.
+	// loaded is set while the window is in memory, as far as it was written at its load.
+	loaded  atomic.Bool
+	loading sync.Mutex // It is held while loaded is being set.
 	// passed is set if a reader has come near the end of the window since it was loaded.
 	passed atomic.Bool
 	// displaced is set from when the window had to make room before that, until a reader passes it.
@@ -90,30 +93,32 @@ type readAhead struct {
 }
 
 type loadedWindow struct {
-	of, part *segment
-	period   uint32
+	of *segment
+	Range
+	period uint32
 }
 
 // Resident reports whether a range is expected to be in memory, because it is hot or was read ahead.
-func (l *Log) Resident(r Range) bool { return l.Hot(r.Offset) || l.mappingOf(r) != nil }
+func (l *Log) Resident(r Range) bool {
+	if l.Hot(r.Offset) {
+		return true
+	}
+	s := l.segmentOf(r.Offset)
+	return s != nil && r.Size >= 0 && int64(r.Size) <= s.end-r.Offset && l.isResident(s, r)
+}
+
+// isResident is Resident for a range that lies in s.
+func (l *Log) isResident(s *segment, r Range) bool {
+	for at, end := r.Offset, r.Offset+int64(r.Size); at < end && !l.Hot(at); at = s.windowEnd(at) {
+		if !s.windowOf(at).loaded.Load() {
+			return false
+		}
+	}
+	return true
+}
 
 // ReadAheadBytes returns how much of the log has been loaded in whole windows.
 func (l *Log) ReadAheadBytes() int64 { return l.ahead.bytes.Load() }
-
-// mappingOf returns the hot segment or the loaded window that holds a range, or nil.
-func (l *Log) mappingOf(r Range) *segment {
-	s := l.segmentOf(r.Offset)
-	if s == nil || l.cfg.NoMapping {
-		return nil
-	}
-	if !l.Hot(r.Offset) {
-		s = s.windowOf(r.Offset).loaded.Load()
-	}
-	if s == nil || int64(r.Size) > s.end-r.Offset {
-		return nil
-	}
-	return s
-}
 
 // Announce tells the log that a reader is about to read some ranges, which are in ascending order. If mayBlock is
 // set, it loads their windows where that pays, and may have the disk fetch the other ranges side by side.
@@ -128,7 +133,7 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 		n, cost := costBelow(ranges, end)
 		w := s.windowOf(first)
 		before, after := w.add(l.ahead.period.Load(), cost)
-		switch loaded := w.loaded.Load() != nil; {
+		switch loaded := w.loaded.Load(); {
 		case loaded && before < windowSize && after == windowSize:
 			l.requestWindows(end)
 		case loaded || !mayBlock:
@@ -184,7 +189,7 @@ func (l *Log) requestWindows(offset int64) {
 		if s == nil || l.Hot(offset) {
 			return
 		}
-		if w := s.windowOf(offset); w.loaded.Load() == nil && !w.displaced.Load() {
+		if w := s.windowOf(offset); !w.loaded.Load() && !w.displaced.Load() {
 			if before, _ := w.add(l.ahead.period.Load(), windowSize); before < windowSize {
 				select {
 				case l.ahead.wanted <- offset:
@@ -235,28 +240,46 @@ func (l *Log) loadWindow(offset int64) bool {
 	}
 	w := s.windowOf(offset)
 	w.loading.Lock()
-	part := w.loaded.Load()
-	if part != nil {
+	if w.loaded.Load() {
 		w.loading.Unlock()
 		return true
 	}
-	at := (offset - s.base) / windowSize * windowSize
-	end := min(s.windowEnd(offset), l.End())
-	if l.ahead.isGrowing.Load() && !vfs.FetchHuge(s.file, at, end-s.base-at, &l.ahead.fetchingHuge) {
-		vfs.Fetch(s.file, at, end-s.base-at)
-	}
-	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
-		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
+	from := offset - (offset-s.base)%windowSize
+	added := loadedWindow{of: s, Range: Range{from, int(min(s.windowEnd(offset), l.End()) - from)}}
+	s.addLoads(1)
+	isLoaded := l.loadRange(s, added.Range)
+	if isLoaded {
 		w.passed.Store(false)
-		w.loaded.Store(part)
+		w.loaded.Store(true)
 	}
 	w.demand.Store(0)
 	w.loading.Unlock()
-	if part != nil {
-		l.ahead.bytes.Add(part.end - part.base)
-		l.releaseWindows(&loadedWindow{s, part, l.ahead.period.Load()})
+	if !isLoaded {
+		s.addLoads(-1)
+		l.unmapIfCold(s)
+		return false
 	}
-	return part != nil
+	l.ahead.bytes.Add(int64(added.Size))
+	added.period = l.ahead.period.Load()
+	l.releaseWindows(&added)
+	return true
+}
+
+// loadRange brings a range into memory and into the mapping of its segment.
+func (l *Log) loadRange(s *segment, r Range) bool {
+	if r.Size <= 0 || s.mapIt() != nil {
+		return false
+	}
+	m := s.pin()
+	if m == nil {
+		return false
+	}
+	defer m.unpin()
+	var turn sync.Locker
+	if l.ahead.isGrowing.Load() {
+		turn = &l.ahead.fetchingHuge
+	}
+	return vfs.Load(s.file, m.Mapping, r.Offset-s.base, int64(r.Size), turn) == nil
 }
 
 // releaseWindows adds a window to the list unless it is nil, and releases those that are too old or too many.
@@ -277,25 +300,22 @@ func (l *Log) releaseWindows(added *loadedWindow) {
 	a.windows = slices.Delete(a.windows, 0, n)
 	a.mu.Unlock()
 	for _, w := range old {
-		state := w.of.windowOf(w.part.base)
-		state.loaded.CompareAndSwap(w.part, nil)
-		w.part.letGo()
+		state := w.of.windowOf(w.Offset)
+		state.loaded.Store(false)
 		if !state.passed.Load() && a.period.Load()-w.period <= windowLife {
 			state.displaced.Store(true)
-		} else if l.End()-w.part.end > l.cfg.CacheBytes {
-			w.of.file.DontNeed(w.part.base-w.of.base, w.part.end-w.part.base)
+		} else if l.End()-w.Offset-int64(w.Size) > l.cfg.CacheBytes {
+			w.evict()
 		}
+		w.of.addLoads(-1)
+		l.unmapIfCold(w.of)
 	}
 }
 
-// unload releases the windows of a segment whose file is closed, so that none of them is loaded again.
-func (s *segment) unload() {
-	for i := range s.windows {
-		w := &s.windows[i]
-		w.loading.Lock()
-		if part := w.loaded.Swap(nil); part != nil {
-			part.letGo()
-		}
-		w.loading.Unlock()
+// evict takes a window out of the page cache.
+func (w loadedWindow) evict() {
+	if m := w.of.pin(); m != nil {
+		defer m.unpin()
+		vfs.Unload(w.of.file, m.Mapping, w.Offset-w.of.base, int64(w.Size))
 	}
 }

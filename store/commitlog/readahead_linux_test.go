@@ -2,11 +2,9 @@ package commitlog
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -62,19 +60,16 @@ func drain(t *testing.T, l *Log, data []byte, from, to, stride int64) (fromDisk 
 	return fromDisk
 }
 
-// mappedWindows counts by size, because the kernel lists neighbouring windows of a file as one mapping if their
-// addresses happen to be neighbours too.
-func mappedWindows(t *testing.T, l *Log) (windows int) {
+// mappedSegments returns the number of the log's files that the process has mapped.
+func mappedSegments(t *testing.T, l *Log) (n int) {
 	maps, err := os.ReadFile("/proc/self/maps")
 	expect.NoError(t, err)
-	for line := range strings.Lines(string(maps)) {
-		if strings.Contains(line, l.cfg.Dir) {
-			var from, to uint64
-			expect.Must(fmt.Sscanf(line, "%x-%x", &from, &to))
-			windows += int((to - from + windowSize - 1) / windowSize)
+	for base := int64(0); base < l.End(); base += l.cfg.SegmentSize {
+		if bytes.Contains(maps, []byte(filepath.Join(l.cfg.Dir, fileName(base)))) {
+			n++
 		}
 	}
-	return windows
+	return n
 }
 
 func TestOnlyDenseReadersLoadWindows(t *testing.T) {
@@ -114,19 +109,40 @@ func TestSparseReadersAddUpOnlyWithinAPeriod(t *testing.T) {
 }
 
 func TestWindowsAreBoundedAndReleased(t *testing.T) {
-	l, data := backlog(t, Config{ReadAheadBytes: 4 * windowSize})
+	l, data := backlog(t, Config{ReadAheadBytes: 4 * windowSize, HotBytes: 1})
 	drain(t, l, data, 0, l.End(), 10_000)
-	expect.Equal(t, "windows after a drain", mappedWindows(t, l), 4)
-	l.ahead.period.Add(windowLife + 1)
-	l.releaseWindows(nil)
-	expect.Equal(t, "windows after a pause", mappedWindows(t, l), 0)
+	expect.Equal(t, "windows after a drain", len(l.ahead.windows), 4)
+	expect.Equal(t, "the start is resident", l.Resident(Range{0, 1}), false)
+	expect.Equal(t, "mapped segments after a drain", mappedSegments(t, l), 1)
 
 	drain(t, l, data, 0, windowSize/4, 10_000)
-	expect.Equal(t, "windows for a new reader", mappedWindows(t, l), 1)
+	l.unmapCold()
+	expect.Equal(t, "mapped segments with a new reader", mappedSegments(t, l), 2)
+	l.ahead.period.Add(windowLife + 1)
+	l.releaseWindows(nil)
+	expect.Equal(t, "mapped segments after a pause", mappedSegments(t, l), 1)
+
+	drain(t, l, data, 0, windowSize/4, 10_000)
+	deleted := l.all()[0]
 	l.flushed.Store(l.End())
 	expect.Must(l.RemoveBefore(backlogSegment, 1))
 	l.CloseDeleted()
-	expect.Equal(t, "windows that hold the space of a deleted segment", mappedWindows(t, l), 0)
+	expect.Equal(t, "a deleted segment is loaded again", l.loadRange(deleted, Range{0, 1}), false)
+	expect.Equal(t, "mapped segments after a deletion", mappedSegments(t, l), 1)
+}
+
+func TestOldAndNewRangesAreReadFromOneMapping(t *testing.T) {
+	l, data := backlog(t, Config{})
+	l.opened.Store(2 * windowSize)
+	ranges := []Range{{0, 100}, {windowSize - 50, 100}, {2*windowSize - 50, 100}, {2*windowSize + 50, 100}}
+	for _, c := range []struct{ window, want int }{{0, 1}, {1, len(ranges)}} {
+		expect.Equal(t, "a window is loaded", l.loadWindow(int64(c.window)*windowSize), true)
+		_, n := l.AppendRanges(nil, ranges, func(i int, b []byte) bool {
+			return bytes.Equal(b, data[ranges[i].Offset:][:100])
+		})
+		expect.Equal(t, "ranges of one read", n, c.want)
+		expect.Equal(t, "the range between the windows is resident", l.Resident(ranges[1]), c.want > 1)
+	}
 }
 
 func TestBacklogThatDoesNotFitLeavesThePageCache(t *testing.T) {

@@ -355,10 +355,8 @@ func (l *Log) take(end, durable int64) error {
 	defer l.mu.Unlock()
 	segs := l.all()
 	tail := segs[len(segs)-1]
-	if tail.m == nil {
-		if err := tail.mapIt(); err != nil {
-			return err
-		}
+	if err := tail.mapIt(); err != nil {
+		return err
 	}
 	l.tail, l.end = tail, end
 	l.opened.Store(end)

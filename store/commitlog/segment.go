@@ -3,13 +3,14 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"sync"
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
-// segment is one file of the log. Its mapping is used under a pin; it is unmapped when the log has let it go and the last pin
-// is released, never earlier.
+// segment is one file of the log.
 type segment struct {
 	base, end int64 // The range of log offsets.
 	path      string
@@ -21,19 +22,18 @@ type segment struct {
 	// firstMs is the store time of the first record, or 0 until that has been read and verified.
 	firstMs atomic.Int64
 
-	m    vfs.Mapping
-	b    []byte       // the mapping's bytes, nil if not mapped
-	pins atomic.Int64 // number of users of b, plus closing once the log has let go
+	// mapped covers the whole file. It is nil unless the segment is near the end of the log, or has a loaded window.
+	mapped  atomic.Pointer[mapping]
+	mapping sync.Mutex // It is held while mapped changes, and guards the fields below.
+	loads   int        // The windows that are loaded, or being loaded.
+	closed  bool
 }
-
-const closing = int64(1) << 62
 
 // newSegment returns a segment that is not mapped.
 func (l *Log) newSegment(file vfs.File, path string, base int64) *segment {
 	s := &segment{base: base, end: base + l.cfg.SegmentSize, path: path, file: file}
 	s.inPlace = vfs.OverwritesInPlace(file)
 	s.windows = make([]window, (l.cfg.SegmentSize-1)/windowSize+1)
-	s.pins.Store(closing)
 	return s
 }
 
@@ -47,60 +47,53 @@ func closeAll(segs []*segment) (err error) {
 // dataEnd returns a log offset from which the segment holds only zeros.
 func (s *segment) dataEnd() int64 { return s.base + vfs.DataEnd(s.file, s.end-s.base) }
 
-// mapIt maps the segment. It must not be mapped.
+// mapIt maps the segment, unless it is mapped.
 func (s *segment) mapIt() error {
+	s.mapping.Lock()
+	defer s.mapping.Unlock()
+	if s.closed {
+		return fmt.Errorf("map %s into memory: %w", s.path, fs.ErrClosed)
+	}
+	if s.mapped.Load() != nil {
+		return nil
+	}
 	m, err := s.file.Map(s.end - s.base)
 	if err != nil {
 		return fmt.Errorf("map %s into memory: %w", s.path, err)
 	}
-	s.m, s.b = m, m.Bytes()
-	s.pins.Store(0)
+	s.mapped.Store(&mapping{Mapping: m, b: m.Bytes(), of: s})
 	return nil
 }
 
-// pin makes the mapping safe to use until unpin. It fails if the segment is not mapped or about to be unmapped.
-func (s *segment) pin() bool {
-	if s.pins.Add(1) < closing {
-		return true
+// pin returns the mapping, which is safe to use until its unpin, or nil if the segment is not mapped.
+func (s *segment) pin() *mapping {
+	if m := s.mapped.Load(); m != nil && m.pin() {
+		return m
 	}
-	s.unpin()
-	return false
+	return nil
 }
 
-func (s *segment) unpin() {
-	if s.pins.Add(-1) == closing {
-		s.unmap()
-	}
+// addLoads changes the number of loaded windows.
+func (s *segment) addLoads(n int) {
+	s.mapping.Lock()
+	defer s.mapping.Unlock()
+	s.loads += n
 }
 
-// unmap closes the mapping once: pins == closing is reached by one goroutine only, which moves it on.
+// unmap lets go of the mapping, unless a window is loaded.
 func (s *segment) unmap() {
-	if s.pins.CompareAndSwap(closing, closing+closing/2) {
-		if s.m != nil {
-			_ = s.m.Close()
-		}
-	}
-}
-
-// letGo allows no new pins and unmaps now or at the last unpin.
-func (s *segment) letGo() {
-	for {
-		p := s.pins.Load()
-		if p >= closing {
-			return
-		}
-		if s.pins.CompareAndSwap(p, p+closing) {
-			if p == 0 {
-				s.unmap()
-			}
-			return
-		}
+	s.mapping.Lock()
+	defer s.mapping.Unlock()
+	if s.loads == 0 {
+		s.mapped.Swap(nil).letGo()
 	}
 }
 
 // close unmaps and closes the file. Reads that are under way keep the mapping, not the file.
 func (s *segment) close() error {
-	s.letGo()
-	defer s.unload()
+	s.mapping.Lock()
+	s.closed = true
+	s.mapped.Swap(nil).letGo()
+	s.mapping.Unlock()
 	return s.file.Close()
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"os"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // SetReadAhead turns the kernel's read-ahead for f on or off. This is only advice, and has no
@@ -28,22 +30,24 @@ func StartWriteback(f File) {
 	}
 }
 
-// Load maps a range of f that begins at a page, and waits until all of it is in memory. It fails with
-// errors.ErrUnsupported unless f is a file of OS on Linux.
-func Load(f File, offset, n int64) (m Mapping, err error) {
+// Load waits until a range of f is in memory, and present in m, which maps f from its start. The range begins at a
+// page. Unless turn is nil, the disk gets one request at a time, and turn is held during a large one.
+//
+// It fails with errors.ErrUnsupported unless f is a file of OS on Linux.
+func Load(f File, m Mapping, offset, n int64, turn sync.Locker) error {
 	o, ok := f.(*osFile)
 	if !ok {
-		return nil, errors.ErrUnsupported
+		return errors.ErrUnsupported
 	}
-	var b []byte
-	err = withFd(o.f, func(fd int) (err error) {
-		b, err = mapLoaded(fd, offset, int(n))
-		return err
-	})
-	if err != nil {
-		return nil, pathError(OpMap, o.f.Name(), err)
+	return pathError(OpMap, o.f.Name(), load(f, m.Bytes()[offset:][:n], offset, turn))
+}
+
+// Unload takes a range of f that begins at a page out of m and out of the page cache. It is advice.
+func Unload(f File, m Mapping, offset, n int64) {
+	if _, ok := f.(*osFile); ok {
+		_ = unix.Madvise(m.Bytes()[offset:][:n], unix.MADV_DONTNEED) // The page cache would keep what is mapped.
 	}
-	return &mapping{bytes: b}, nil
+	f.DontNeed(offset, n)
 }
 
 // Fetch brings a range of f into the page cache, with one request to the disk at a time. It ignores failures.
@@ -53,18 +57,6 @@ func Fetch(f File, offset, n int64) {
 		WillNeed(f, offset, min(step, end-offset))
 		_, _ = f.ReadAt(make([]byte, 1), min(offset+step, end)-1)
 	}
-}
-
-// FetchHuge is Fetch with the size of a huge page for each request, during which it holds turn. The range begins at a
-// page. It reports false if the kernel cannot do that, or if the range begins in the page cache.
-func FetchHuge(f File, offset, n int64, turn sync.Locker) (fetched bool) {
-	if o, ok := f.(*osFile); ok {
-		_ = withFd(o.f, func(fd int) (err error) {
-			fetched, err = fetchHuge(fd, offset, int(n), turn)
-			return err
-		})
-	}
-	return fetched
 }
 
 // Preload fetches those of the first size bytes of a file that are not in the page cache. It ignores failures.

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"unsafe"
@@ -19,21 +20,21 @@ func willNeed(fd int, offset, n int64) error { return unix.Fadvise(fd, offset, n
 
 func startWriteback(fd int) error { return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE) }
 
-func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
-	b, err := unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED)
-	if err != nil {
-		return nil, err
+// load is Load for b, which maps f from offset on.
+func load(f File, b []byte, offset int64, turn sync.Locker) error {
+	huge := loadHuge(b, turn)
+	rest, at := b[huge:], offset+int64(huge)
+	if turn != nil {
+		forMissing(rest, func(from, n int64) { Fetch(f, at+from, n) })
+	} else {
+		forMissing(rest, func(from, n int64) { WillNeed(f, at+from, n) })
 	}
-	if !beginsOnDisk(b) || !readsHugePages(b) {
-		adviseMissing(fd, offset, b)
+	err := unix.Madvise(b, unix.MADV_POPULATE_READ)
+	if errors.Is(err, unix.EINVAL) { // Before Linux 5.14, the readers map the pages.
+		Fetch(f, offset, int64(len(b)))
+		return nil
 	}
-	if err = unix.Madvise(b, unix.MADV_POPULATE_READ); err == nil {
-		return b, nil
-	}
-	if unmapped := unix.Munmap(b); unmapped != nil || !errors.Is(err, unix.EINVAL) {
-		return nil, errors.Join(err, unmapped)
-	}
-	return unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE) // Before Linux 5.14.
+	return err
 }
 
 // hugePage is the size of a huge page where pages have 4 KiB.
@@ -59,31 +60,35 @@ func readsHugePages(b []byte) bool {
 	return false
 }
 
-func fetchHuge(fd int, offset int64, n int, turn sync.Locker) (fetched bool, _ error) {
-	b, err := unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED)
-	if err != nil {
-		return false, err
+// loadHuge reads the whole huge pages of a mapping, if it begins on the disk, and returns their size. A part of one
+// may be the end of a log, and each small write there would dirty all of it. turn may be nil.
+func loadHuge(b []byte, turn sync.Locker) (size int) {
+	if b = b[:len(b)-len(b)%hugePage]; !beginsOnDisk(b) {
+		return 0
 	}
-	if beginsOnDisk(b) {
+	turn = cmp.Or[sync.Locker](turn, new(sync.Mutex))
+	for ok := true; ok && size < len(b); {
 		turn.Lock()
-		fetched = readsHugePages(b)
+		if size == 0 {
+			ok = readsHugePages(b)
+		} else {
+			ok = unix.Madvise(b[size:][:hugePage], unix.MADV_POPULATE_READ) == nil
+		}
 		turn.Unlock()
+		if ok {
+			size += hugePage
+		}
 	}
-	for at := hugePage; fetched && at < n; at += hugePage {
-		turn.Lock()
-		fetched = unix.Madvise(b[at:min(at+hugePage, n)], unix.MADV_POPULATE_READ) == nil
-		turn.Unlock()
-	}
-	return fetched, unix.Munmap(b)
+	return size
 }
 
-// adviseMissing starts to read the parts of a mapping that are not in the page cache.
-func adviseMissing(fd int, offset int64, b []byte) {
+// forMissing calls fetch for the parts of a mapping that are not in the page cache.
+func forMissing(b []byte, fetch func(from, n int64)) {
 	const step = 1 << 20 // The kernel reads no more than one request's worth for each advice.
 	for at := 0; at < len(b); at += step {
 		// Advice for a cached range would look up each of its pages in vain, so the last page decides.
 		if end := min(at+step, len(b)); !isResident(b, end-1) {
-			_ = willNeed(fd, offset+int64(at), int64(end-at))
+			fetch(int64(at), int64(end-at))
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 )
@@ -54,23 +55,26 @@ func TestLoadsBringWholeRangesFromAnyStateOfThePageCache(t *testing.T) {
 				must(t, err)
 			}
 		}
-		evict()
-		m, err := Load(f, offset, size-offset)
-		must(t, err)
-		if !isWhole() || !bytes.Equal(m.Bytes(), data[offset:]) {
-			t.Errorf("with the bytes %v cached, Load has not brought the range", cached)
-		}
-		must(t, m.Close())
-
-		evict()
 		var turn countedLock
-		if FetchHuge(f, offset, size-offset, &turn) && (!isWhole() || turn != 4) {
-			t.Errorf("with the bytes %v cached, FetchHuge has had %d turns of 4, or left pages out", cached, turn)
+		for _, turn := range []sync.Locker{nil, &turn} {
+			evict()
+			m, err := f.Map(size)
+			must(t, err)
+			must(t, Load(f, m, offset, size-offset, turn))
+			if !isWhole() {
+				t.Errorf("with the bytes %v cached, Load has not brought the range", cached)
+			}
+			must(t, m.Close())
+		}
+		if turn > 3 {
+			t.Errorf("with the bytes %v cached, Load has had %d turns for 3 whole huge pages", cached, turn)
 		}
 	}
-	Fetch(f, offset, size-offset)
-	if turn := countedLock(0); FetchHuge(f, offset, size-offset, &turn) || turn > 0 {
-		t.Error("FetchHuge has waited for a turn for a range that was in the page cache")
+	m, err := f.Map(size)
+	must(t, err)
+	defer func() { must(t, m.Close()) }()
+	if turn := countedLock(0); Load(f, m, offset, size-offset, &turn) != nil || turn > 0 {
+		t.Error("Load has failed, or has waited for a turn, for a range that was in the page cache")
 	}
 }
 
