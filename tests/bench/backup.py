@@ -55,7 +55,7 @@ def main() -> int:
     parser.add_argument("--to", default="/dev/shm", help="a folder on the disk for the backups")
     options = parser.parse_args()
     size = int(options.gb * 10**9)
-    keys = {"flushDiskType": "SYNC_FLUSH", "mappedFileSizeCommitLog": 1 << 30}
+    keys = {"mappedFileSizeCommitLog": 1 << 30}
     with (tempfile.TemporaryDirectory() as folder, tempfile.TemporaryDirectory(dir=options.to) as backups,
           Broker(CASTOR, folder, keys, "") as broker):
         command = [str(BIN / "castor"), "backup", "-n", broker.namesrv.address, "-o", backups,

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from tests.bench import programs
-from tests.bench.model import CASTOR, RELEASE
+from tests.bench.model import CASTOR, JAVA, RELEASE, UNSYNCED
 from tests.lib import BIN, builds, frames
 from tests.lib.checks import check, wait
 from tests.lib.clusters import CONTROLLER_KEYS, REPLICA_KEYS, TOLERANT, Cluster
@@ -23,12 +23,13 @@ def heap_flags(heap: str, direct: str, *more: str) -> list[str]:
 
 
 class Measured(Cluster):
-    """Servers that run while they are entered. impl may also be the first release."""
+    """Servers that run while they are entered. Each product flushes as it does by default, unless impl is UNSYNCED."""
 
     def __init__(self, impl: str, directory: str | Path, keys: Fields, brokers: int, controllers: int,
                  ip: str = LOOPBACK) -> None:
-        kind = CASTOR if impl == RELEASE else impl
-        keys = {"flushDiskType": "ASYNC_FLUSH", **keys}  # Apache's default, unless a scenario compares the syncs.
+        kind = JAVA if impl == JAVA else CASTOR
+        if impl == UNSYNCED:
+            keys = {**keys, "flushDiskType": "ASYNC_FLUSH"}
         super().__init__(Path(directory), kind, keys, brokers, controllers, CONTROLLER_KEYS, ip)
         self.servers = [self.namesrv, *self.controllers, *self.brokers]
         self.warmed: dict[tuple[str, str], list[float]] = {}  # The rates of each warm-up, by load and user.

@@ -91,3 +91,14 @@ class Disk(contextlib.ExitStack):
         """Returns the size of a file that would make the disk that full."""
         usage = os.statvfs(self.folder)
         return (usage.f_bavail - usage.f_blocks * (100 - percent) // 100) * usage.f_frsize
+
+
+@contextlib.contextmanager
+def empty(folder: Path) -> Iterator[Disk]:
+    """Mounts a new disk at a folder. This process then has its own mounts and network."""
+    enter_namespaces()
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    create_image(image := folder.with_suffix(".image"))
+    with Disk(folder) as disk:
+        disk.mount(image)
+        yield disk

@@ -7,11 +7,11 @@ from typing import Any
 
 from tests.lib import builds
 
-CASTOR, JAVA, RELEASE, LOOP = "castor", "java", "release", "loop"
-VERSIONS = {JAVA: builds.RELEASE, RELEASE: "95bb8e5", LOOP: ""}
-PRODUCTS = {JAVA: "Apache", RELEASE: "Castor", LOOP: "bare loop"}
+CASTOR, UNSYNCED, JAVA, RELEASE, LOOP = "castor", "unsynced", "java", "release", "loop"
+VERSIONS = {JAVA: builds.RELEASE, UNSYNCED: "", RELEASE: "95bb8e5", LOOP: ""}
+PRODUCTS = {JAVA: "Apache", UNSYNCED: "Castor without syncs", RELEASE: "Castor", LOOP: "bare loop"}
 SLOW_TO_START = {JAVA}  # These are warmed up until they are steady.
-APACHE_FLOOR = 1
+APACHE_FLOOR, NO_FLOOR = 1, 0
 
 ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 2, "inSyncReplicas": 2}
 ACCESS_CONTROL = {
@@ -34,6 +34,7 @@ class Scenario:
     once: bool = False  # The scenario has one round, unless --rounds is given.
     noisy: bool = False  # The scenario has three times the rounds, unless --rounds is given.
     reuse: bool = False  # A side that is slow to start has all of its rounds on the same servers.
+    cloud: bool = False  # Each broker's store is on the model of a cloud disk.
     group: int = 0  # The number of replicas, which run with three controllers.
     classic: bool = False  # Apache's group is a SYNC_MASTER and slaves, without controllers.
     same_files: bool = False  # Castor's group is classic too.
@@ -65,8 +66,8 @@ class Row:
     The floor and the aim are ratios that say how many times better Castor is. If the row is absolute or is compared
     with nothing, they are limits on Castor's own figure. Only a missed floor fails a run.
 
-    A row that is compared with Apache states no floor, because its ratio always has APACHE_FLOOR. A time, a rate or a
-    share of a profile depends on the machine, so it has no floor of its own.
+    The floor of a row that is compared with Apache is always a ratio. It is APACHE_FLOOR unless the row states another,
+    or NO_FLOOR. A time, a rate or a share of a profile depends on the machine, so it has no floor of its own.
     """
 
     name: str
@@ -84,8 +85,11 @@ class Row:
     bound: Callable[[dict], float] | None = None
 
     @property
-    def has_floor(self) -> bool:
-        return self.against == JAVA or self.floor is not None
+    def least(self) -> float | None:
+        """The floor that applies, if any."""
+        if self.against != JAVA:
+            return self.floor
+        return APACHE_FLOOR if self.floor is None else self.floor or None
 
 
 def figure(load: str, *path: str) -> Callable[[dict], float]:

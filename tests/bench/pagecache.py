@@ -2,7 +2,6 @@
 
 import contextlib
 import ctypes
-import mmap
 import os
 import subprocess
 from collections.abc import Iterator
@@ -41,19 +40,41 @@ def evict_mapped(pid: int, folder: Path) -> None:
     evict(folder)
 
 
-@contextlib.contextmanager
-def kept_from_host(size: int) -> Iterator[None]:
-    """Uses some memory, and frees it on leaving.
+def read(file: Path) -> None:
+    """Brings a file into the page cache in small pages, as the writes of a broker do."""
+    buffer = bytearray(1 << 20)
+    with file.open("rb", buffering=0) as opened:
+        os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
+        while opened.readinto(buffer):
+            pass
 
-    A virtual machine may return its free memory to its host within seconds. A read from the disk into that memory
-    would measure the host's page faults.
-    """
-    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE) as memory:
-        with contextlib.suppress(OSError):  # The kernel may lack huge pages.
-            memory.madvise(mmap.MADV_HUGEPAGE)
-        for at in range(0, size, mmap.PAGESIZE):
-            memory[at] = 1
+
+def _own_cgroup() -> Path:
+    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    return CGROUPS / f"memory{own['memory']}" if "memory" in own else CGROUPS / own[""].lstrip("/")
+
+
+def move(pid: int, cgroup: Path) -> None:
+    """Counts a process's further memory in a cgroup."""
+    with contextlib.suppress(ProcessLookupError):
+        (cgroup / "cgroup.procs").write_text(str(pid))
+
+
+@contextlib.contextmanager
+def inside(cgroup: Path) -> Iterator[None]:
+    """Has this process in a cgroup meanwhile. The processes that it starts stay there."""
+    former = _own_cgroup()
+    move(os.getpid(), cgroup)
+    try:
         yield
+    finally:
+        move(os.getpid(), former)
+
+
+def release(cgroup: Path) -> None:
+    """Moves the processes of a cgroup to that of this process."""
+    for pid in (cgroup / "cgroup.procs").read_text().split():
+        move(int(pid), _own_cgroup())
 
 
 def memory_cgroup(owner: contextlib.ExitStack, name: str, cap_bytes: int) -> Path:

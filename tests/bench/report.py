@@ -6,7 +6,7 @@ import platform
 import re
 import statistics
 
-from tests.bench.model import APACHE_FLOOR, CASTOR, JAVA, PRODUCTS, VERSIONS, Row
+from tests.bench.model import CASTOR, JAVA, PRODUCTS, VERSIONS, Row
 
 COLUMNS = ["Measurement", "Castor", "Compared with", "Its figure", "Ratio", "Floor", "Aim", "Result"]
 FLOOR_MISSED = "FLOOR MISSED"
@@ -31,8 +31,7 @@ def _evaluate_row(row, samples):
     if other and castor and entry["steady"]:
         entry["ratio"] = castor / other if row.more_is_better else other / castor
     is_ratio = bool(row.against) and not row.absolute
-    floor = (APACHE_FLOOR, True) if row.against == JAVA else (row.floor, is_ratio)
-    entry["floor"], entry["floor_met"] = _judge(row, entry, *floor)
+    entry["floor"], entry["floor_met"] = _judge(row, entry, row.least, is_ratio or row.against == JAVA)
     entry["aim"], entry["aim_met"] = _judge(row, entry, row.aim, is_ratio)
     entry["undecided"] = False
     if row.bound and entry["floor_met"] is False:

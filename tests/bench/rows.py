@@ -6,10 +6,10 @@ import dataclasses
 import importlib
 import pathlib
 
-from tests.bench.model import ACCESS_CONTROL, ALL_ACK, JAVA, Load, Row, Scenario, figure
+from tests.bench.model import ACCESS_CONTROL, ALL_ACK, JAVA, NO_FLOOR, Load, Row, Scenario, figure
 
 SCENARIOS = {
-    "async": Scenario(reuse=True),
+    "single": Scenario(reuse=True),
     "sync": Scenario(conf={"flushDiskType": "SYNC_FLUSH"}, once=True),
     # The smallest heap that Java's broker works with, and no page of it touched in advance.
     "idle": Scenario(heap="256m", warm=False),
@@ -18,7 +18,6 @@ SCENARIOS = {
     "signed": Scenario(conf=ACCESS_CONTROL, warm=False, once=True),
     "timer-pending": Scenario(warm=False, once=True),
     "group": Scenario(conf=ALL_ACK, heap="1g", group=3, reuse=True),
-    "group-sync": Scenario(conf=ALL_ACK | {"flushDiskType": "SYNC_FLUSH"}, heap="1g", group=3, reuse=True),
     "slave": Scenario(conf=ALL_ACK, heap="1g", group=2, classic=True, same_files=True, once=True),
     "group-pop": Scenario(conf=ALL_ACK | {"timerWheelEnable": "true"}, heap="1g", group=3, warm=False, once=True),
     "dledger": Scenario(conf={"enableDLegerCommitLog": "true"}, heap="1g", group=3, once=True),
@@ -26,13 +25,12 @@ SCENARIOS = {
 
 # Loads of a scenario run in this order on one broker.
 LOADS = {
-    "send-64": Load("async", "send --inflight 64"),
-    "send-1": Load("async", "send --inflight 1"),
-    "delivery": Load("async", "latency --rate 1000", once=True),
-    "pull": Load("async", "pull --batch 32"),
+    "send-64": Load("single", "send --inflight 64"),
+    "delivery": Load("single", "latency --rate 1000", once=True),
+    "pull": Load("single", "pull --batch 32"),
     # These two leave a broker with work in the background, so they come last.
-    "pop": Load("async", "pop --ack each", quick=False, once=True),
-    "timer-send": Load("async", "timer", quick=False, once=True),
+    "pop": Load("single", "pop --ack each", quick=False, once=True),
+    "timer-send": Load("single", "timer", quick=False, once=True),
     "signed": Load("signed", step="signed", quick=False),
     "signed-rules": Load("signed", step="signed_many_rules", quick=False),
     "txn": Load("txn", "txn", quick=False),
@@ -40,7 +38,6 @@ LOADS = {
     "timer-10m": Load("timer-pending", step="ten_million_timers", quick=False),
     "sync-64": Load("sync", "send --inflight 64"),
     "group-64": Load("group", "send --inflight 64"),
-    "group-sync-64": Load("group-sync", "send --inflight 64", quick=False),
     "slave-64": Load("slave", "send --inflight 64"),
     "leases": Load("group-pop", step="leases", quick=False),
     "dledger-64": Load("dledger", "send --inflight 64", quick=False),
@@ -64,10 +61,9 @@ def _at_most(load, title, unit, key, aim, floor=None, name=None, against=None):
 
 
 ROWS = [
-    _rate("send-64", "async flush, 64 in flight", 6),
-    _cpu("send-64", "async flush, 64 in flight", 10),
-    _rate("send-1", "1 in flight", 2),
-    _rate("sync-64", "SYNC_FLUSH, 64 in flight", 5),
+    _rate("send-64", "one broker, 64 in flight", 6),
+    _cpu("send-64", "one broker, 64 in flight", 10),
+    _rate("sync-64", "both with SYNC_FLUSH, 64 in flight", 5),
     _rate("pull", "pull, 32 per request", 5),
     _cpu("pull", "pull, 32 per request", 1),
     _rate("txn", "transactions, 64 in flight", 5),
@@ -86,7 +82,6 @@ ROWS = [
     _at_most("delivery", "delivery by long poll, p99", "ms", "p99_ms", 1, against=JAVA),
     _rate("group-64", "three replicas, 64 in flight", 10),
     _cpu("group-64", "three replicas, 64 in flight", 12),
-    _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", None, against=None),
     _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 8),
     # Apache's rate on these files is so low, for no known reason, that a ratio would mislead.
     _rate("dledger-64", "three brokers, DLedger files, 64 in flight", None, against=None),
@@ -102,6 +97,26 @@ for _file in sorted(pathlib.Path(__file__).parent.glob("rows_*.py")):
     SCENARIOS |= _module.SCENARIOS
     LOADS |= _module.LOADS
     ROWS += _module.ROWS
+
+# These loads also run on the model of a cloud disk, where their rates have only the common floor.
+ON_CLOUD_DISKS = [name for name in LOADS if name.startswith(("application", "protected", "kind-", "tools"))
+                  or name in ("lone", "grpc")]
+for _name in ON_CLOUD_DISKS:
+    _load = LOADS[_name]
+    SCENARIOS[f"cloud-{_load.scenario}"] = dataclasses.replace(SCENARIOS[_load.scenario], cloud=True)
+    LOADS[f"cloud-{_name}"] = dataclasses.replace(_load, scenario=f"cloud-{_load.scenario}", quick=False)
+
+
+def _on_cloud_disks(row: Row) -> Row:
+    def value(results: dict) -> float:
+        return row.value({load: results[f"cloud-{load}"] for load in row.loads})
+
+    return dataclasses.replace(row, name=f"cloud-{row.name}", title=f"cloud disks: {row.title}", value=value,
+                               loads=tuple(f"cloud-{load}" for load in row.loads),
+                               floor=row.floor if row.floor == NO_FLOOR else None, aim=row.aim and min(row.aim, 3))
+
+
+ROWS += [_on_cloud_disks(row) for row in ROWS if row.unit == "msg/s" and set(row.loads) <= set(ON_CLOUD_DISKS)]
 
 
 @dataclasses.dataclass(frozen=True)

@@ -4,7 +4,7 @@ import functools
 import itertools
 
 from tests.bench import steady
-from tests.bench.model import Load, Row, Scenario, figure
+from tests.bench.model import UNSYNCED, Load, Row, Scenario, figure
 from tests.bench.rows_shapes import shapes
 from tests.bench.steps import Steps
 
@@ -18,7 +18,7 @@ KINDS: dict[str, tuple[str, float, float, list[str]]] = {
     LARGE: ("bodies of 128 KiB", 3, 1, [f"-size={128 << 10}"]),
     "level": ("delay levels", 4, 1, ["-kind=level"]),
     "timer": ("timers", 4, 1, ["-kind=timer"]),
-    "transaction": ("transactions", 4, 1, ["-kind=transaction"]),
+    "transaction": ("transactions", 3, 1, ["-kind=transaction"]),
 }
 # These leave Apache with work in the background, so each has its own servers.
 APART = "timer", "transaction"
@@ -47,3 +47,5 @@ LOADS = {f"kind-{name}": Load(f"kind-{name if name in APART else 'shared'}", run
 ROWS = [row for name, (title, aim, _, _) in KINDS.items() for load in [f"kind-{name}"] for row in (
     Row(load, title, "msg/s", figure(load, "rate"), (load,), True, aim=aim),
     Row(f"{load}-cpu", f"{title}: broker CPU", "µs/msg", figure(load, "cpu_us"), (load,), False))]
+ROWS.append(Row("kind-transaction-unsynced", "transactions", "msg/s", figure("kind-transaction", "rate"),
+                ("kind-transaction",), True, against=UNSYNCED))

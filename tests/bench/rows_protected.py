@@ -44,9 +44,7 @@ def start(impl: str, directory: str, scenario: Scenario) -> Group:
 
 
 def rate(steps: Steps) -> dict:
-    result = rows_shapes.application(steps, "-tls")
-    steps.broker.check_in_sync()
-    return result
+    return rows_shapes.application(steps, "-tls")
 
 
 def at_follower(steps: Steps) -> dict[str, float]:
@@ -105,7 +103,7 @@ def _own(name: str, title: str, unit: str, load: str, key: str, more_is_better: 
     return Row(name, title, unit, figure(load, key), (load,), more_is_better, against=None, floor=floor, aim=aim)
 
 
-SCENARIOS = {"protected": Scenario(heap="1g", reuse=True, start=start)}
+SCENARIOS = {"protected": Scenario(heap="1g", group=3, reuse=True, start=start)}
 LOADS = {name: Load("protected", run=run, quick=False) for name, run in (
     ("protected", rate), ("follower", at_follower), ("send-locks", send_locks), ("pop-locks", pop_locks))}
 ROWS = [

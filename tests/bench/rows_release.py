@@ -1,6 +1,5 @@
-"""The rates of sends, pulls, pops, transactions and drains, and the time of a start, against a release."""
+"""The rates of sends, pulls, pops and transactions, and the time of a start, against a release."""
 
-import functools
 import json
 import math
 import statistics
@@ -12,9 +11,9 @@ from pathlib import Path
 from subprocess import CompletedProcess
 from typing import Any, TypeVar
 
-from tests.bench import programs, rows_shapes
+from tests.bench import programs
 from tests.bench.broker import Broker, Group
-from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_directory
+from tests.bench.model import UNSYNCED, Load, Row, Scenario, figure, only_directory
 from tests.bench.rows_pipelines import BATCHES, DEEP
 from tests.bench.steps import SLACK_SECONDS, Steps
 from tests.lib import BIN, REPOSITORY
@@ -40,14 +39,8 @@ COMMANDS = SINGLE | GROUP
 # differ by some percent, so each serves only a few turns of a load.
 TURN_SECONDS, TURNS = 0.25, 4
 SECONDS_PER_LOAD = 24
-# The title and the function of each drain. The one from the disk empties the page cache, so it comes last.
-DRAINS = {
-    "restarted": ("a backlog in the page cache, after a restart", rows_shapes.drain_restarted),
-    "sparse": ("one of ten topics from disk", rows_shapes.drain_sparse),
-}
-DRAIN_TURNS, DRAIN_FLOOR, DRAIN_AIM = 16, 1.2, 1.8
-# Backlogs and idle clients are to cost less than in this release, and not only no more than in the latest.
-UNTUNED = "528bec6"
+# Idle clients are to cost less than in this release, and sends no more.
+UNTUNED, UNTUNED_LOADS = "528bec6", ["send", "send-1"]
 
 Servers = TypeVar("Servers")
 Figure = TypeVar("Figure")
@@ -90,10 +83,10 @@ def places(end: float) -> Iterator[int]:
 
 @contextmanager
 def _both(directory: Path, other: Path, replicated: bool) -> Iterator[Sequence[Broker | Group]]:
-    """Runs the other build and this one on new stores."""
+    """Runs the other build and this one on new stores. Neither syncs, because the disk would hide a difference."""
     with tempfile.TemporaryDirectory(dir=directory) as folder:
-        before, now = (Group(CASTOR, f"{folder}/{name}", {}, "", 3) if replicated
-                       else Broker(CASTOR, f"{folder}/{name}", {}, "") for name in ("before", "now"))
+        before, now = (Group(UNSYNCED, f"{folder}/{name}", {}, "", 3) if replicated
+                       else Broker(UNSYNCED, f"{folder}/{name}", {}, "") for name in ("before", "now"))
         before.use_build(other)
         with before, now:
             yield before, now
@@ -135,18 +128,8 @@ def _rates(steps: Steps) -> dict[str, dict[str, float]]:
     return compare(Path(steps.broker), programs.release(RELEASE), list(COMMANDS), SECONDS_PER_LOAD)
 
 
-def _drain_turn(drain: Callable[[Steps], dict], side: Steps) -> dict[str, Any]:
-    result = drain(side)
-    return {"rate": result["got"], "messages": result["got"] * result["seconds"], "broker_cpu_us": result["cpu_us"]}
-
-
-def _drains(steps: Steps) -> dict[str, dict[str, float]]:
-    with _both(Path(steps.broker), programs.release(UNTUNED), False) as brokers:
-        sides = [Steps(broker, steps.timing) for broker in brokers]
-        for side in sides:
-            rows_shapes.fill_backlog(side)
-        return {name: summarize(take_turns(sides, DRAIN_TURNS, functools.partial(_drain_turn, drain)))
-                for name, (_, drain) in DRAINS.items()}
+def _sends(steps: Steps) -> dict[str, dict[str, float]]:
+    return compare(Path(steps.broker), programs.release(UNTUNED), UNTUNED_LOADS, SECONDS_PER_LOAD)
 
 
 def _restart(servers: Broker | Group) -> float:
@@ -169,20 +152,13 @@ def _paired(load: str, name: str, title: str, floor: float, aim: float) -> Row:
                against=None, floor=floor, aim=aim, bound=figure(load, name, "bound"))
 
 
-def _sparse_cost(results: dict) -> float:
-    figures = results["release-backlog"]["sparse"]
-    return float(figures["now_cpu_us"] / figures["before_cpu_us"])
-
-
 LOADS = {name: Load(name, run=run, quick=False) for name, run in (
-    ("release", _rates), ("release-backlog", _drains), ("release-start", _starts))}
+    ("release", _rates), ("earlier", _sends), ("release-start", _starts))}
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in LOADS}
 ROWS = [
     *(_paired("release", name, f"{title}, against {RELEASE}", FLOOR, AIM) for name, (title, _) in COMMANDS.items()),
-    *(_paired("release-backlog", name, f"{title}, against {UNTUNED}", DRAIN_FLOOR, DRAIN_AIM)
-      for name, (title, _) in DRAINS.items()),
-    Row("release-backlog-sparse-cpu", f"the broker's processor time for that topic, against {UNTUNED}", "times",
-        _sparse_cost, ("release-backlog",), False, against=None),
+    *(_paired("earlier", name, f"without syncs, {SINGLE[name][0]}, against {UNTUNED}", FLOOR, AIM)
+      for name in UNTUNED_LOADS),
     Row("release-start", f"start after a clean stop, against {RELEASE}", "times", figure("release-start", "ratio"),
         ("release-start",), False, against=None, floor=1.5, aim=1),
 ]

@@ -73,7 +73,7 @@ def measure(tls: bool, steps: Steps) -> dict:
 TITLES = {"tools": "Apache's own tools, one broker", "tools-protected": "Apache's own tools, three replicas with TLS"}
 SCENARIOS = {
     "tools": Scenario(warm=False, once=True),
-    "tools-protected": Scenario(heap="1g", warm=False, once=True, start=rows_protected.start),
+    "tools-protected": Scenario(heap="1g", group=3, warm=False, once=True, start=rows_protected.start),
 }
 LOADS = {name: Load(name, run=functools.partial(measure, name == "tools-protected"), quick=False) for name in TITLES}
 ROWS = [row for name, title in TITLES.items() for row in (

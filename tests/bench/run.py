@@ -3,7 +3,7 @@
 
   run [--quick] [--rows PATTERN] [--floors] [--impl IMPL] [--rounds N] [--resume] [--write] [--list]
 
-One implementation runs at a time, each on a fresh store of the same file system; a figure is the median of the rounds.
+The implementations take turns, each with its default flushing and its own store; a figure is the median of the rounds.
 Each row shows Castor's figure, the figure that it is compared with, how many times better Castor is, a floor and an
 aim. A product whose rate does not become steady gets no ratio.
 All results are written to out/bench.json. The exit code is 1 if a measurement failed or a floor was missed.
@@ -26,17 +26,15 @@ import argparse
 import dataclasses
 import datetime
 import fnmatch
+import itertools
 import json
-import shutil
 import sys
-import tempfile
 
 from tests.bench import pages, programs, report
-from tests.bench.broker import Broker, Group
-from tests.bench.loop import BareLoop
-from tests.bench.model import CASTOR, JAVA, LOOP, SLOW_TO_START, VERSIONS
+from tests.bench.model import CASTOR, SLOW_TO_START, VERSIONS
 from tests.bench.progress import Progress, conditions
 from tests.bench.rows import FULL, LOADS, QUICK, ROWS, SCENARIOS
+from tests.bench.sides import Sides
 from tests.bench.steps import Steps
 from tests.lib import REPOSITORY
 from tests.lib.suites import exit_on_sigterm
@@ -95,7 +93,7 @@ def choose(options):
     """The rows that the options select."""
     rows = ROWS
     if options.floors:
-        measured = {(load, impl) for row in ROWS if row.has_floor
+        measured = {(load, impl) for row in ROWS if row.least is not None
                     for load in row.loads for impl in (row.against, None)}
         rows = [row for row in ROWS if all((load, row.against) in measured for load in row.loads)]
     if options.rows:
@@ -116,52 +114,42 @@ def measure(rows, timing, only, progress):
             except programs.MissingError as error:
                 failures.append(f"{impl}: {error}")
                 say(f"  FAIL {error}")
-    for impl, name, turn in plan(wanted, timing, progress):
-        rounds = ", ".join(sorted({str(number + 1) for number, _ in turn}))
-        say(f"{datetime.datetime.now():%T} {impl}, {name}, round {rounds}")
-        failures += measure_one(impl, SCENARIOS[name], turn, timing, progress)
+    for name, turns in itertools.groupby(plan(wanted, timing, progress), key=lambda planned: planned[1]):
+        with Sides(OUT, SCENARIOS[name]) as sides:
+            for impl, _, turn in turns:
+                rounds = ", ".join(sorted({str(number + 1) for number, _ in turn}))
+                say(f"{datetime.datetime.now():%T} {impl}, {name}, round {rounds}")
+                failures += measure_one(impl, sides, turn, timing, progress)
     return failures
 
 
 def plan(wanted, timing, progress):
-    """Yields an implementation, a scenario, and the pairs of round and load that one start of its servers measures.
+    """Yields an implementation, a scenario, and the pairs of round and load that one turn of its servers measures.
 
-    The implementations of a scenario take turns in each round.
+    The implementations of a scenario take turns in each round. One that keeps its servers has the loads without further
+    rounds in its last turn, because they leave work in the background.
     """
     for name, scenario in SCENARIOS.items():
         noisy = scenario.noisy and timing.rounds > 1 and not timing.repeat_all
         for first in range(timing.rounds * (3 if noisy else 1)):
             for impl, names in wanted.items():
-                numbers = [first]
-                if scenario.reuse and impl in SLOW_TO_START:
-                    numbers = [] if first else list(range(timing.rounds))
                 loads = [load for load, spec in LOADS.items() if spec.scenario == name and load in names]
-                turn = [(number, load) for number in numbers for load in loads
-                        if number == 0 or timing.repeat_all or not (scenario.once or LOADS[load].once)]
+                single = [load for load in loads if not timing.repeat_all and (scenario.once or LOADS[load].once)]
+                turn = [(first, load) for load in loads if load not in single]
+                if first == (timing.rounds - 1 if scenario.reuse and impl in SLOW_TO_START else 0):
+                    turn += [(0, load) for load in single]
                 turn = [(number, load) for number, load in turn if not progress.has(impl, number, load)]
                 if turn:
-                    yield impl, name, sorted(turn, key=lambda pair: len(numbers) > 1 and LOADS[pair[1]].once)
+                    yield impl, name, turn
 
 
-def start(impl, directory, scenario):
-    """The brokers of a scenario, to be entered."""
-    if scenario.start:
-        return scenario.start(impl, directory, scenario)
-    if impl == LOOP:
-        return BareLoop(directory, scenario.group or 1)
-    if scenario.group:
-        classic = scenario.same_files or scenario.classic and impl == JAVA
-        return Group(impl, directory, scenario.conf, scenario.heap, scenario.group, classic)
-    return Broker(impl, directory, scenario.conf, scenario.heap)
-
-
-def measure_one(impl, scenario, turn, timing, progress):
+def measure_one(impl, sides, turn, timing, progress):
     """Saves the result of each load of a turn and returns what went wrong."""
-    directory, failures = tempfile.mkdtemp(prefix=f"bench-{impl}-", dir=OUT), []
+    failures = []
     try:
-        with start(impl, directory, scenario) as broker:
+        with sides.turn(impl) as broker:
             steps = {number: Steps(broker, timing) for number, _ in turn}
-            if scenario.warm:
+            if sides.scenario.warm:
                 Steps(broker, timing).warm_up()
             for number, name in turn:
                 try:
@@ -174,8 +162,6 @@ def measure_one(impl, scenario, turn, timing, progress):
     except Exception as error:
         failures.append(f"{impl}: {error}")
         say(f"  FAIL {error}")
-    finally:
-        shutil.rmtree(directory, ignore_errors=True)
     return failures
 
 

@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import socket
 import struct
 import subprocess
@@ -30,6 +31,7 @@ from tests.bench import (
     rows_overload,
     rows_release,
     run,
+    sides,
     slow_link,
     steady,
     steps,
@@ -79,6 +81,11 @@ class Evaluate(unittest.TestCase):
         for java, castor, want in (10, 5, "aim missed"), (10, 1, "aim met"), (0.5, 1, "FLOOR MISSED"):
             (entry,) = report.evaluate([tested], samples([java], [castor]))
             self.assertEqual(("1×", "≤ 2", want), (entry["floor"], entry["aim"], report.verdict(entry)))
+
+    def test_a_row_against_apache_can_state_its_floor(self):
+        for floor, want in (None, ("1×", True)), (1.5, ("1.5×", False)), (model.NO_FLOOR, ("–", None)):
+            (entry,) = report.evaluate([row("x", True, None, floor=floor)], samples([10], [12]))
+            self.assertEqual(want, (entry["floor"], entry["floor_met"]))
 
     def test_pairs_miss_a_floor_only_beyond_their_noise(self):
         tested = row("x", True, 1.1, floor=0.97, against=None, bound=model.figure("l", "bound"))
@@ -143,7 +150,7 @@ class Pages(unittest.TestCase):
         self.assertIn("| 7.00 (6.00–9.00) | Apache 5.5.1 | 1.00 | 7.00× | 1× | 5× | aim met | 3 |\n", first)
 
     def test_partial_runs_merge_only_on_the_same_machine(self):
-        for name, cpus, want in ("pull", 3, ["pull"]), ("send-1", 3, ["send-1", "pull"]), ("pop", 1, ["pop"]):
+        for name, cpus, want in ("pull", 3, ["pull"]), ("sync-64", 3, ["sync-64", "pull"]), ("pop", 1, ["pop"]):
             self.assertEqual(want, self.write(name, machine=report.machine() | {"cpus": cpus}))
 
     def test_a_whole_run_leaves_no_row_of_an_earlier_one(self):
@@ -204,7 +211,7 @@ class Rows(unittest.TestCase):
 
     def test_no_floor_depends_on_the_machine(self):
         for r in rows.ROWS:
-            if r.against == model.JAVA or r.against is None and r.unit in ("s", "ms", "%", "% of a processor", "MB/s"):
+            if r.against is None and r.unit in ("s", "ms", "%", "% of a processor", "MB/s"):
                 self.assertIsNone(r.floor, r.name)
 
     def test_list(self):
@@ -299,10 +306,26 @@ class Plan(unittest.TestCase):
         wanted = {model.JAVA: loads, model.CASTOR: loads}
         return [(impl, turn) for impl, _, turn in run.plan(wanted, timing, self.saved(resume))]
 
-    def test_a_slow_side_starts_once_and_has_its_single_loads_last(self):
-        self.assertEqual([(model.JAVA, [(0, "pull"), (1, "pull"), (2, "pull"), (0, "pop")]),
-                          (model.CASTOR, [(0, "pull"), (0, "pop")]), (model.CASTOR, [(1, "pull")]),
-                          (model.CASTOR, [(2, "pull")])], self.turns({"pull", "pop"}))
+    def test_a_slow_side_takes_turns_and_has_its_single_loads_last(self):
+        self.assertEqual([(model.JAVA, [(0, "pull")]), (model.CASTOR, [(0, "pull"), (0, "pop")]),
+                          (model.JAVA, [(1, "pull")]), (model.CASTOR, [(1, "pull")]),
+                          (model.JAVA, [(2, "pull"), (0, "pop")]), (model.CASTOR, [(2, "pull")])],
+                         self.turns({"pull", "pop"}))
+
+    def test_only_a_slow_side_keeps_its_servers_and_rests_between_its_turns(self):
+        started = []
+
+        def start(impl, _directory, _scenario):
+            started.append(mock.Mock(impl=impl, brokers=[None]))
+            return contextlib.nullcontext(started[-1])
+
+        with mock.patch.object(os, "sync"), sides.Sides(self.file.parent, model.Scenario(reuse=True, start=start)) as all_sides:
+            for impl in [model.JAVA, model.CASTOR] * 2:
+                with all_sides.turn(impl):
+                    pass
+        self.assertEqual([model.JAVA, model.CASTOR, model.CASTOR], [servers.impl for servers in started])
+        self.assertEqual([mock.call(signal.SIGCONT), mock.call(signal.SIGSTOP)] * 2,
+                         started[0].broker.send_signal.mock_calls)
 
     def test_given_rounds_repeat_every_scenario_on_new_servers(self):
         turns = [(impl, [(number, "sync-64")]) for number in range(3) for impl in (model.JAVA, model.CASTOR)]
@@ -435,6 +458,10 @@ class ProbeAgainstAFake(unittest.TestCase):
 
 
 class Properties(unittest.TestCase):
+    def test_each_product_flushes_as_by_default(self):
+        for impl, want in (model.JAVA, None), (model.CASTOR, None), (model.UNSYNCED, "ASYNC_FLUSH"):
+            self.assertEqual(want, broker.Broker(impl, "/nowhere", {}, "4g").broker.keys.get("flushDiskType"))
+
     def test_both_sides_get_the_same(self):
         conf = {}
         for impl in model.JAVA, model.CASTOR:

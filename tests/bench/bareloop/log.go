@@ -29,7 +29,7 @@ func createLog(path string) (*logFile, error) {
 	return &logFile{file: file, fd: int(file.Fd())}, nil
 }
 
-// append adds data to the checksum and to the file. It is not safe for concurrent use.
+// append adds data to the checksum and to the file, and syncs that. It is not safe for concurrent use.
 func (l *logFile) append(data []byte) error {
 	l.checksum = crc32.Update(l.checksum, crc32.IEEETable, data)
 	if l.end+int64(len(data)) > l.allocated {
@@ -40,7 +40,8 @@ func (l *logFile) append(data []byte) error {
 	}
 	n, err := l.file.WriteAt(data, l.end)
 	l.end += int64(n)
-	return err
+	if err != nil {
+		return err
+	}
+	return unix.Fdatasync(l.fd)
 }
-
-func (l *logFile) flush() error { return unix.Fdatasync(l.fd) }

@@ -1,8 +1,8 @@
 //go:build linux
 
 // Command bareloop does the least that a broker must do for a send: it reads the requests, computes
-// their checksum, writes them to a file, has its followers do the same, and replies. It has no
-// queues, no index and no recovery, so its rate is about the most that a broker can reach on a
+// their checksum, writes them to a file and syncs it, has its followers do the same, and replies. It
+// has no queues, no index and no recovery, so its rate is about the most that a broker can reach on a
 // machine. Its client is `castor bench send --bare`.
 package main
 
@@ -11,11 +11,7 @@ import (
 	"log"
 	"net"
 	"strings"
-	"time"
 )
-
-// flushInterval is that of a broker with ASYNC_FLUSH.
-const flushInterval = 500 * time.Millisecond
 
 func main() {
 	listen := flag.String("listen", "", "`address` to listen on")
@@ -28,11 +24,6 @@ func main() {
 	}
 	file, err := createLog(*path)
 	exitOn(err)
-	go func() {
-		for range time.Tick(flushInterval) {
-			exitOn(file.flush())
-		}
-	}()
 	n := &node{log: file}
 	for address := range strings.FieldsFuncSeq(*followers, func(r rune) bool { return r == ',' }) {
 		conn, err := net.Dial("tcp", address)
