@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -137,4 +138,29 @@ func TestConcurrentDeletionsShareTheirSyncs(t *testing.T) {
 			b.t.Errorf("%d syncs", n)
 		}
 	})
+}
+
+func TestPopAndItsAckTakeTwoSyncs(t *testing.T) {
+	for name, option := range map[string]popOption{"unordered": popAtMost(1), "ordered": popOrdered("")} {
+		t.Run(name, func(t *testing.T) {
+			withCountedSyncs(t, time.Millisecond, func(small *smallBroker, syncs *atomic.Int64) {
+				const pause = 100 * time.Millisecond // The offset would follow by itself within it.
+				b := popBroker{testBroker: small.testBroker}
+				var counts []int64
+				for sent := range int64(5) {
+					b.fill(0, "a")
+					syncs.Store(0)
+					popped := b.pop("a", option)
+					time.Sleep(pause)
+					b.ack(popped...)
+					time.Sleep(pause)
+					counts = append(counts, syncs.Load())
+					offset, _ := b.store.State.Offset("G", "T", 0)
+					check.Equal(b.t, "the consumer offset", offset, sent+1)
+				}
+				// The first pop creates the group, and the lease time is logged once a second.
+				check.Equal(b.t, "the fewest syncs", slices.Min(counts), 2)
+			})
+		})
+	}
 }

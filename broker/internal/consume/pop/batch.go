@@ -53,13 +53,12 @@ func (m *master) mergeLocked(next lease.Op) {
 // that switches to pulling.
 func (m *master) publishOffsetsLocked() {
 	for k := range m.moved {
-		stored, exists := m.Tables.Offset(k.Group, k.Topic, k.QueueID)
 		offset := m.table.Progress(k).Committed
 		if offset == lease.NotStarted && isRetry(k) {
+			stored, _ := m.Tables.Offset(k.Group, k.Topic, k.QueueID)
 			offset = max(stored, 0)
 		}
-		changed := !exists || offset != stored
-		if offset >= 0 && changed && m.Meta.Topic(k.Topic) != nil && m.Meta.Group(k.Group) != nil {
+		if m.needsPublishing(k, offset) {
 			b := m.batchLocked()
 			b.offsets = append(b.offsets, state.PopOffset(k.Group, k.Topic, k.QueueID, offset))
 		}
@@ -67,8 +66,31 @@ func (m *master) publishOffsetsLocked() {
 	clear(m.moved)
 }
 
+// predictOffsetsLocked adds the offsets to the open batch that its operations will lead to, which saves them a sync of
+// their own. Each applied offset is checked against the table, so publishOffsetsLocked corrects a wrong one.
+func (m *master) predictOffsetsLocked() {
+	for i := range m.open.ops {
+		if offset, ok := m.planner.CommittedAfter(&m.open.ops[i]); ok {
+			m.predicted[m.open.ops[i].Key] = offset
+		}
+	}
+	for k, offset := range m.predicted {
+		if m.needsPublishing(k, offset) {
+			m.open.offsets = append(m.open.offsets, state.PopOffset(k.Group, k.Topic, k.QueueID, offset))
+		}
+	}
+	clear(m.predicted)
+}
+
+func (m *master) needsPublishing(k lease.Key, offset int64) bool {
+	stored, exists := m.Tables.Offset(k.Group, k.Topic, k.QueueID)
+	changed := !exists || offset != stored
+	return offset >= 0 && changed && m.Meta.Topic(k.Topic) != nil && m.Meta.Group(k.Group) != nil
+}
+
 // SealLocked implements journal.Buffer.
 func (m *master) SealLocked() {
+	m.predictOffsetsLocked()
 	if m.open.logClock {
 		m.clockChecked = m.now()
 		m.open.ops = append(m.open.ops, lease.Op{Kind: lease.Clock, Now: m.clockChecked, Wall: m.Clock.NowMs()})

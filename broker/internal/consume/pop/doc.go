@@ -18,7 +18,8 @@
 //
 // A new consumer group starts at the first message if it asks for that or the message is recent,
 // and otherwise at the last (request.firstOffset has the exceptions). Its consumer offset is the
-// first message not handed out, or in ordered mode not acknowledged, and follows within 50 ms.
+// first message not handed out, or in ordered mode not acknowledged, and follows within 50 ms. It
+// is usually logged together with the take or the ack that moves it.
 //
 // # Ordered and broadcasting groups
 //

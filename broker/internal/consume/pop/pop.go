@@ -84,6 +84,8 @@ type master struct {
 	// advance. clockChecked is the lease time at which that was last checked or the time logged.
 	leasesRun    bool
 	clockChecked int64
+	// predicted is the scratch memory of predictOffsetsLocked.
+	predicted map[lease.Key]int64
 }
 
 // BeginTerm implements journal.Beginner.
@@ -98,6 +100,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	}
 	m.joined = lifecycle.NewSignal()
 	m.popped = map[groupTopic]int64{}
+	m.predicted = map[lease.Key]int64{}
 	m.users = map[string]string{}
 	m.began = m.now()
 	m.batcher = journal.Batcher{Term: t, Subject: "POP state", Buffer: m, Mu: m.mu}

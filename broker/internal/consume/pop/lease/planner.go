@@ -208,5 +208,27 @@ func (p *Planner) Resolve(id int64, granted bool) {
 	}
 }
 
+// CommittedAfter predicts Progress.Committed for the time when a proposed operation and all before it are applied.
+// It reports false for other operations than unordered takes and ordered acks, and for a queue without a cursor. A
+// prediction is wrong if the operation turns out to be void, and the table then has the right offset.
+func (p *Planner) CommittedAfter(op *Op) (offset int64, ok bool) {
+	if op.Kind != Take && op.Kind != Ack {
+		return 0, false
+	}
+	q := p.table.queues[op.Key]
+	switch {
+	case q == nil || q.cursor == NotStarted || op.Kind == Ack && len(q.held) == 0:
+		return 0, false
+	case op.Kind == Take:
+		return op.To, op.Basis > p.table.fence
+	}
+	for i := range q.held {
+		if h := &q.held[i]; !h.processed() {
+			return h.offset, true
+		}
+	}
+	return q.cursor, true
+}
+
 // Pending returns the number of unresolved claims.
 func (p *Planner) Pending() int { return len(p.claims) }

@@ -27,3 +27,34 @@ func TestOrderedLeasesEndOnlyFromTheFront(t *testing.T) {
 	front, _ := p.Acknowledge(leases[0])
 	check.Equal(t, "the ack that closes the gap", fmt.Sprint(front.Kind, front.Offsets), fmt.Sprint(Ack, firstTwo))
 }
+
+func TestPredictedOffsetIsTheAppliedOne(t *testing.T) {
+	table := NewTable()
+	p := NewPlanner(table)
+	predicts := func(op Op) bool {
+		offset, ok := p.CommittedAfter(&op)
+		table.Apply(&op)
+		if ok {
+			check.Equal(t, "the predicted offset", offset, table.Progress(plainKey).Committed)
+		}
+		return ok
+	}
+	take := func(kind Kind, basis, from, to int64) Op {
+		op := Op{Kind: kind, Key: plainKey, Basis: basis, From: from, To: to, PopTime: 1, Deadline: 10}
+		for offset := from; offset < to; offset++ {
+			op.Offsets = op.Offsets.With(offset)
+		}
+		return op
+	}
+	check.Equal(t, "the first take is predicted", predicts(take(Take, 1, 0, 1)), false)
+	check.Equal(t, "the next take is predicted", predicts(take(Take, 1, 1, 2)), true)
+	table.Reset(5, plainKey, 2)
+	check.Equal(t, "a take from before a reset is predicted", predicts(take(Take, 1, 2, 3)), false)
+	check.Equal(t, "an ordered take is predicted", predicts(take(TakeOrdered, 6, 2, 5)), false)
+	leases := p.Redeliveries(plainKey)
+	for _, i := range []int{2, 0, 1} {
+		ack, _ := p.Acknowledge(leases[i])
+		check.Equal(t, fmt.Sprint("the ack of ", i, " is predicted"), predicts(ack), i != 2)
+	}
+	check.Equal(t, "the last offset", table.Progress(plainKey).Committed, 5)
+}
