@@ -114,12 +114,12 @@ type Replication struct {
 	// waits for one slave while it has one in sync; in controller mode 0 means 1.
 	InSyncReplicas int32 `conf:"inSyncReplicas" default:"0" min:"0" max:"100" apply:"hot" scope:"group"`
 	// Replicas that must be in sync for a send to be accepted. 0 means 1 with up to two registered
-	// replicas and 2 with more; a pair created at format level 1 needs 2. Without controllers it
-	// bounds enableAutoInSyncReplicas, and 0 means 1.
+	// replicas and 2 with more. Without controllers it bounds enableAutoInSyncReplicas, and 0
+	// means 1.
 	MinInSyncReplicas int32 `conf:"minInSyncReplicas" default:"0" min:"0" max:"100" apply:"hot" scope:"group"`
 	// In controller mode, acknowledge a message only when every in-sync replica has it. If false,
 	// inSyncReplicas copies suffice; with one copy, a failover can lose acknowledged messages. A
-	// DLedger broker group created at format level 3 waits for a majority unless this is set.
+	// DLedger broker group waits for a majority unless this is set.
 	AllAckInSyncStateSet bool `conf:"allAckInSyncStateSet" default:"true" apply:"hot" scope:"group"`
 
 	// In controller mode, keep this replica out of the SyncStateSet. Sends do not wait for it, and

@@ -98,6 +98,11 @@ If ignoring a setting would hide data or remove a protection, the server refuses
 
 func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, shown map[string]string) error {
 	last, shared := "", []string(nil) // shared has links to the tables of an earlier component.
+	_, hasScopes := c.(*conf.Broker)
+	header := "| setting | default | values | change | meaning |\n|---|---|---|---|---|\n"
+	if hasScopes {
+		header = "| setting | default | values | change | scope | meaning |\n|---|---|---|---|---|---|\n"
+	}
 	for _, k := range conf.Keys(c) {
 		if where, ok := shown[k.Group]; ok && where != title {
 			if k.Group != last {
@@ -107,16 +112,19 @@ func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, s
 			continue
 		}
 		if k.Group != last {
-			fmt.Fprintf(out, "\n### %s\n\n| setting | default | unit | values | change | scope | meaning |\n"+
-				"|---|---|---|---|---|---|---|\n", k.Group)
+			fmt.Fprintf(out, "\n### %s\n\n%s", k.Group, header)
 		}
 		last, shown[k.Group] = k.Group, title
 		meaning := docs[k.Group+"."+k.Field]
 		if meaning == "" {
 			return fmt.Errorf("%s.%s has no doc comment", k.Group, k.Field)
 		}
-		fmt.Fprintf(out, "| `%s` | %s | %s | %s | %s | %s | %s |\n", k.Name, code(k.Default), k.Unit, values(k),
-			k.Apply, cmp.Or(k.Scope, conf.ProcessScope), cell(meaning))
+		withUnit := strings.TrimSpace(code(k.Default) + " " + k.Unit)
+		fmt.Fprintf(out, "| `%s` | %s | %s | %s ", k.Name, withUnit, values(k), k.Apply)
+		if hasScopes {
+			fmt.Fprintf(out, "| %s ", cmp.Or(k.Scope, conf.ProcessScope))
+		}
+		fmt.Fprintf(out, "| %s |\n", cell(meaning))
 	}
 	if len(shared) > 0 {
 		fmt.Fprintf(out, "\nIt also has the broker's settings of %s.\n", strings.Join(shared, ", "))
@@ -124,6 +132,7 @@ func writeTables(out *bytes.Buffer, title string, c conf.Component, docs docs, s
 	return nil
 }
 
+// values is empty for a key that takes any value of the type that its default shows.
 func values(k conf.Key) string {
 	switch {
 	case k.Enum != nil:
@@ -132,12 +141,13 @@ func values(k conf.Key) string {
 		return k.Min + " … " + k.Max
 	case k.Min != "":
 		return "≥ " + k.Min
-	case k.Type == "bool":
-		return "true, false"
-	case k.Unit != "":
-		return "a whole number"
+	case k.Type == "bool", k.Unit != "":
+		return ""
 	}
-	return cell(k.Want())
+	if want := k.Want(); want != "text" && want != "a whole number" {
+		return cell(want)
+	}
+	return ""
 }
 
 func code(text string) string {

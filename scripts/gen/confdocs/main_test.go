@@ -42,9 +42,9 @@ func TestDocumentHoldsRowsAndMeanings(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"| `fileReservedTime` | `72` | h | ≥ 0 | hot | group | Age at which a log segment expires. |",
-		"| `brokerRole` | `ASYNC_MASTER` |  | ASYNC_MASTER, SYNC_MASTER, SLAVE | restart |",
-		"| `kvConfigPath` | `~/namesrv/kvConfig.json` |",
+		"| `fileReservedTime` | `72` h | ≥ 0 | hot | group | Age at which a log segment expires. |",
+		"| `brokerRole` | `ASYNC_MASTER` | ASYNC_MASTER, SYNC_MASTER, SLAVE | restart |",
+		"| `kvConfigPath` | `~/namesrv/kvConfig.json` |  | deny | File of",
 		"`enableBatchPush`,\n",
 	} {
 		if !strings.Contains(string(text)+string(generateIgnored()), want) {
