@@ -8,6 +8,26 @@
 //
 // The limits that bound memory come from one Ledger.
 //
+// # Prices
+//
+// ledger.go has the price of each kind, which includes names of ordinary length. Each further byte
+// of a name, a client id or a stored filter costs four (Excess). These are charged too:
+//
+//   - Metadata takes 512 bytes for each queue in use, and 768 for each consumer offset, lock,
+//     request mode or read ban. A subscription takes 2 KiB, and 256 bytes for each queue of its
+//     topic. A configured consumer group counts once more for each 256 bytes of its JSON.
+//   - 256 bytes of a filter count as one held pull.
+//   - A proxy opens a link (ClientLinkKind) to every broker group for a remoting client, and for a
+//     gRPC consumer without a telemetry stream. Other gRPC clients need one to each group of their
+//     topics.
+//   - Without users, the parent topics divide LMQs, and all plain LMQs count as one of them. The
+//     name of an LMQ with pending timers takes 128 bytes of a thirty-second of the memory. A popped
+//     one takes up to 500, and one is allowed for each 2 KiB of memory.
+//   - Outboxes count as delayed messages. What an earlier master has stored counts for every user.
+//   - A JSON body above 4 KiB reserves what it may decode to, out of a sixteenth of the memory and
+//     at least 40 MiB. A name server decodes one registration at a time, to at most an eighth of
+//     its memory, between 96 and 512 MiB. A topic takes 300 bytes of that, or 600 with attributes.
+//
 // docs/operate/limits.md lists the limits.
 package limits
 

@@ -117,8 +117,7 @@ func (s *side) allows(row) bool { return s.Name == apacheName }
 
 func TestEachAllowedDifferenceIsInTheManual(t *testing.T) {
 	pages := manual.Pages(t, "../../..")
-	_, rare, _ := strings.Cut(pages["docs/reference/delivery.md"], "## Rare differences")
-	text := strings.ReplaceAll(pages["docs/reference/differences.md"]+rare, "\n", " ")
+	text := strings.ReplaceAll(pages["docs/reference/differences.md"], "\n", " ")
 	for _, r := range rows {
 		if !strings.Contains(text, r.words) {
 			t.Errorf("the manual does not list %q", r.words)

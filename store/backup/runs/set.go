@@ -3,6 +3,9 @@
 // A run is one backup of all broker groups. It lists objects with the snapshot of each group, and
 // with the pieces of its log. Runs share those pieces, so a later run stores only what is new.
 //
+// A run reuses a piece only if the broker finds its last records, byte for byte, at the same place
+// in its log. It does not read the objects that it reuses.
+//
 // # Invariants
 //
 //	R1 An object with data is written once, under a name that no other command uses.

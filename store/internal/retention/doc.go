@@ -56,6 +56,9 @@
 // has them. In all other cases the messages are gone, apart from those that a compacted topic
 // keeps.
 //
+// A replica fetches newest first, while its disk is five points and two segments below
+// diskSpaceCleanForciblyRatio and has seven segments free.
+//
 // Run makes the passes, and RunFetch the fetches. Each pass ends by posting the room that is left
 // to the pins.Board, by which the master limits sends and deliveries. Start reading at
 // Cleaner.pass.

@@ -38,6 +38,11 @@
 // the readings of groups that commit late, so that its successor reports no false loss (saved.go).
 // Followers report theirs to the master (served.go).
 //
+// After a loss, a pull that jumps past messages which this master has not served may stem from a
+// host that is only cut off. The check of a queue lasts until the lost hosts are in sync or
+// replaced, and the group has then pulled without such a jump. A reset counts at once. The commit
+// of another tool counts if the group has been stopped, and the master has run, for two minutes.
+//
 // # Where a group starts
 //
 // A group without an offset in a queue starts at the first message if it is owed the whole queue,

@@ -11,6 +11,10 @@
 // The index is walked once for all topics, from its newest entries on. A search that runs out of time
 // or of room says where it has stopped, and another request can resume it there.
 //
+// With thousands of topics a walk reads the whole index, which has 420 MB for every 20 million
+// keys. The states of a message need every later index file, so they can be unknown if hundreds of
+// those are not in the page cache.
+//
 //	record.go   what a record says about itself, without I/O
 //	search.go   the choice of messages
 //	copies.go   the queries of the index

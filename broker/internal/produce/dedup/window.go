@@ -10,6 +10,9 @@
 // It also remembers the repetition, in case the first attempt is still on its way (repeats.go). Nothing is
 // stored for this, so other sends pay only for one comparison.
 //
+// A window outlives retention. The new master of a moved static queue waits one second for the ids
+// of the earlier broker group.
+//
 // A duplicate is never acknowledged before the original is confirmed.
 //
 // Lock order: Service.searching, repeats.mu, Service.appending, the store's locks, Window.mu.

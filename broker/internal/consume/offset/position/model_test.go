@@ -55,8 +55,9 @@ func (r *run) lose(t *rapid.T) {
 // isSettled reports whether the broker has no reason to redirect the next pull, as it has on Apache RocketMQ too.
 func (r *run) isSettled() bool { return r.Target == None && r.Doubt.IsZero() }
 
-// isAtKnownLimit reports whether a lite pull consumer still commits offsets from before it was moved. The master
-// does not see through a second move or an accident at that time. See docs/reference/known-limits.md.
+// isAtKnownLimit reports whether a lite pull consumer still commits offsets from before it was
+// moved. The master sees through a second move or an accident at that time by Stored.SentBack,
+// which this model does not store.
 func (r *run) isAtKnownLimit() bool { return r.consumer.commitsOldOffsets }
 
 func (r *run) actions() map[string]func(*rapid.T) {
