@@ -36,6 +36,21 @@
 // and have not just returned. Repeated switches back off up to longestRecess, and a replica that
 // was sick from its election on is not tried again for up to failuresLifetime (oversee.go).
 //
+// # The quorum
+//
+// Raft uses the remoting port, because controllers on one host usually have adjacent ports
+// (transport.go). controllerDLegerPeers founds the quorum. From then on the members are part of the
+// state, and the file only gives their addresses.
+//
+// Brokers send heartbeats to every controller, and followers report theirs to the leader twice a
+// second and on every change (report.go). A leader that hears fewer brokers than another member
+// transfers its leadership, because a master must reach the leader to change its SyncStateSet.
+//
+// Before a leader replaces a sick master it tries a write of its own, because both may share a disk
+// that hangs. If that takes over 0.1 s it transfers its leadership, unless it has led, or last
+// tried that, for under two seconds: all disks may be slow. A member whose loop has stood still for
+// a second answers as one that knows no leader (health.go).
+//
 // # Invariants
 //
 //  1. A group has at most one master per epoch. A new epoch is above all that the replicas report.
@@ -62,8 +77,7 @@
 // node.go drives raft on one goroutine, which alone writes the state. begin.go founds or joins a
 // quorum, members.go changes it, and rejoin.go readmits a controller that has lost its log.
 // level.go keeps the format levels, rebalance.go and follow.go plan switches, and revival.go
-// recovers from the loss of a site. docs/internals/controller.md describes heartbeats, the
-// transport and the formats.
+// recovers from the loss of a site. docs/internals/format/controller.md has the formats.
 //
 // Server.Run owns all goroutines. node.mu is taken before Server.mu, and neither is held over I/O.
 //

@@ -26,8 +26,23 @@
 // # Parts
 //
 // This package runs the path of a message and the reads. Recovery, retention, repair, snapshots,
-// cold storage and the take-over from Java are packages under internal, which open.go connects. See
-// docs/internals/store.md.
+// cold storage and the take-over from Java are packages under internal, which open.go connects.
+//
+// Each part uses only those before it in this list: layout, lookup, tracked, units, checkpoint,
+// projections, derived, repair, snapshot, coldtier, retention, takeover and recovery. No part
+// imports store. Where one needs something from above, it gets a single function: derived pauses
+// dispatch, recovery dispatches a record, and takeover appends. When you change a part:
+//
+//   - A new derived file that is not a projection is opened and saved in derived, and rewound and
+//     wiped in recovery.
+//   - A derived file states the log offset that it reflects, and another file states which offset
+//     was last saved in it. Report one that is lost, outdated or damaged with Dir.Rebuild at a
+//     start, and with Dir.Distrust later.
+//   - A new reason to keep a segment is one more step of Cleaner.DeleteOld.
+//   - Work that runs without a lock reads Log.Resets first, and drops its result if the log was
+//     replaced meanwhile.
+//   - Test a part on parttest.New, which gives it a log and derived files in memory. Crashes of the
+//     whole store are tested here.
 //
 // # Invariants
 //

@@ -24,6 +24,24 @@
 //   - Dubious: the records from Sound on were not synced before a power loss, and may have holes
 //     that no checksum shows. They must be compared with the master's.
 //
+// # After a failed sync
+//
+// The page cache then shows what the disk lacks, also to the next process (vfs.Evict). So a failed
+// sync ends the writing of its file, and the next start evicts the pages that it cannot vouch for:
+//
+//   - Commit log: it reads the unsynced records, evicts the segments from there to their ends, and
+//     writes the records again.
+//   - Queues: after an unclean stop it drops the unsynced units, and evicts the end of a queue
+//     before the first write.
+//   - Key index: after an unclean stop it evicts the files before it reads them, and replays what
+//     they lack.
+//   - Checkpoint: it evicts the file before it reads it.
+//   - Table files, such as state.db and raft.db: it evicts the meta pages, and the pages beyond the
+//     last commit.
+//
+// The acting master's side log is never synced. The other files of a store are written whole, and a
+// second attempt begins with an empty file. Tests cause the failure with vfs.Mem.FailWriteback.
+//
 // # Lost and damaged files
 //
 // A derived file is rebuilt from the log, if that reaches back far enough. Otherwise the store is
