@@ -3,8 +3,9 @@ package commitlog
 import "github.com/castor-mq/castor/internal/base/vfs"
 
 // largeSync is the average number of bytes per sync from which writing each block twice costs more
-// than the file metadata that the zeros save.
-const largeSync = 96 << 10
+// than the file metadata that the zeros save. A journal's commit takes two further requests, in whose
+// time a disk could write about this much.
+const largeSync = 256 << 10
 
 var zeros [256 << 10]byte
 

@@ -6,6 +6,10 @@
 //
 // Producers that send at their own pace gain nothing from a delay. A delay that reaches its
 // deadline therefore suspends further delays, for twice as long each time.
+//
+// Each batch of a group also costs frames, writes and syncs at all replicas. When that keeps the
+// processors busy, a crowd of producers takes longer to return than a sync lasts, and some are
+// always late. A group therefore gives most of a crowd a second, later deadline.
 package groupcommit
 
 import "time"
@@ -15,6 +19,8 @@ const (
 	maxSync = 10 * time.Millisecond
 	// maxBytes is the batch size at which a delay is given up, because a larger batch gains little.
 	maxBytes = 256 << 10
+	// crowd is the number of waiters from which a group grants the second deadline.
+	crowd = 16
 	// maxPause is the longest suspension.
 	maxPause = 2 * time.Second
 )
@@ -28,6 +34,7 @@ type Policy struct {
 	syncTime time.Duration // A moving average.
 	target   int           // The most waiters seen since the last missed deadline.
 	deadline time.Duration // Of the present or next delay.
+	extended time.Duration // The second deadline. It has no effect unless it is after the first.
 	inFlight bool          // The last batch is not confirmed yet.
 	delayed  bool          // The next batch has been delayed.
 
@@ -48,15 +55,20 @@ type Backlog struct {
 // the caller asks again then, and after each append before it.
 func (p *Policy) Delay(now time.Duration, b Backlog) (deadline time.Duration) {
 	p.target = max(p.target, b.Waiters)
+	hasMost := p.extended > p.deadline && now >= p.deadline && 4*b.Waiters >= 3*p.target
 	switch {
 	case b.Waiters == 0 || now < p.pausedUntil:
-	case !p.inFlight && b.Waiters == p.target:
+	case !p.inFlight && (b.Waiters == p.target || hasMost):
+		p.target = max(b.Waiters, p.target-1) // The missing producers may have left.
 		if p.delayed {
 			p.pause -= p.pause / 8
 		}
 	case now < p.deadline && b.Bytes < maxBytes:
 		p.delayed = true
 		return p.deadline
+	case now < p.extended && b.Bytes < maxBytes:
+		p.delayed = true
+		return p.extended
 	default:
 		p.target = b.Waiters
 		p.pause = min(2*p.pause+p.syncTime, maxPause)
@@ -70,6 +82,7 @@ func (p *Policy) Delay(now time.Duration, b Backlog) (deadline time.Duration) {
 	p.wroteAt = now
 	// This batch may have to wait for the round of an earlier one. The third round is a margin.
 	p.deadline = now + 3*p.roundTime()
+	p.extended = now + 3*p.crowdTime()
 	p.inFlight = b.Waiters > 0
 	p.delayed = false
 	return 0
@@ -85,6 +98,7 @@ func (p *Policy) Confirmed(now time.Duration) bool {
 	p.deadline = now + p.roundTime()
 	p.inFlight = false
 	p.lastRound = now - p.wroteAt
+	p.extended = now + p.crowdTime()
 	return p.delayed
 }
 
@@ -94,4 +108,13 @@ func (p *Policy) roundTime() time.Duration {
 		return 2 * p.syncTime
 	}
 	return p.syncTime
+}
+
+// crowdTime is how long most of a crowd is awaited, or 0. It follows the measured round, which grows
+// with the load, but not the round of a far replica.
+func (p *Policy) crowdTime() time.Duration {
+	if !p.Replicated || p.target < crowd {
+		return 0
+	}
+	return min(2*p.lastRound, 8*p.syncTime, 2*maxSync)
 }

@@ -132,6 +132,62 @@ func TestDelayIsBounded(t *testing.T) {
 	}
 }
 
+// crowded returns the policy of a group whose 64 producers have seen rounds of some length, and the time of the last
+// confirmation.
+func crowded(round time.Duration) (p *Policy, now time.Duration) {
+	p = &Policy{Replicated: true}
+	for range 200 {
+		p.Delay(now, Backlog{64, 64, syncTime})
+		now += round
+		p.Confirmed(now)
+	}
+	return p, now
+}
+
+func TestGroupAwaitsMostOfACrowdLonger(t *testing.T) {
+	p, now := crowded(3 * syncTime)
+	first := p.Delay(now, Backlog{60, 60, syncTime})
+	if first == 0 || p.Delay(first, Backlog{60, 60, syncTime}) != 0 {
+		t.Error("the last producers are not awaited until the first deadline, or longer")
+	}
+	now = first + 3*syncTime
+	p.Confirmed(now)
+	first = p.Delay(now, Backlog{20, 20, syncTime})
+	if second := p.Delay(first, Backlog{20, 20, syncTime}); first == 0 || second != now+6*syncTime {
+		t.Errorf("a third of the producers wait until %v and %v after %v", first, second, now)
+	}
+	if p.Delay(first+step, Backlog{48, 48, syncTime}) != 0 {
+		t.Error("most of the producers are delayed after the first deadline")
+	}
+
+	p, now = crowded(100 * syncTime)
+	if p.Delay(now+8*syncTime, Backlog{1, 1, syncTime}) != 0 {
+		t.Error("the round of a far replica has lengthened a delay")
+	}
+}
+
+func TestGroupStopsWaitingForProducersThatHaveLeft(t *testing.T) {
+	p, now := crowded(3 * syncTime)
+	for range 64 - 50 {
+		now = p.Delay(now, Backlog{50, 50, syncTime})
+		p.Delay(now, Backlog{50, 50, syncTime})
+		now += 3 * syncTime
+		p.Confirmed(now)
+	}
+	if p.Delay(now, Backlog{50, 50, syncTime}) != 0 {
+		t.Error("the remaining producers are still delayed")
+	}
+}
+
+func TestOpenLoopLatencyOfAGroup(t *testing.T) {
+	for _, rate := range []float64{100, 1000, 5000, 50_000} {
+		with, without := openLoop(&Policy{Replicated: true}, rate), openLoop(nil, rate)
+		if ratio := with.meanLatency() / without.meanLatency(); ratio > 1.02 {
+			t.Errorf("%v a second: %.3f times the mean latency", rate, ratio)
+		}
+	}
+}
+
 func TestSomeWritesAreNeverDelayed(t *testing.T) {
 	if p, now := primed(false, syncTime); p.Delay(now, Backlog{Bytes: maxBytes, Waiters: 2}) != 0 {
 		t.Error("a large batch is delayed")
