@@ -133,5 +133,5 @@ class Timing:
     steady: bool = True  # Other products run each load until their rate is steady, and otherwise get no ratio.
 
 
-FULL = Timing(rounds=3, seconds=4, warmup=1, broker_warmup=15, idle=5, fill=500_000)
+FULL = Timing(rounds=3, seconds=4, warmup=1, broker_warmup=5, idle=5, fill=500_000)
 QUICK = Timing(rounds=1, seconds=2, warmup=1, broker_warmup=3, idle=1, fill=50_000, backlog=100_000, steady=False)

@@ -34,11 +34,11 @@ class Sides(contextlib.ExitStack):
             return
         if impl not in self.kept:
             self.kept[impl] = self.enter_context(self._run(impl))
-        _signal_lone_broker(self.kept[impl], signal.SIGCONT)
+        _set_resting(self.kept[impl], False)
         try:
             yield self.kept[impl]
         finally:
-            _signal_lone_broker(self.kept[impl], signal.SIGSTOP)
+            _set_resting(self.kept[impl], True)
 
     @contextlib.contextmanager
     def _run(self, impl: str) -> Iterator[Any]:
@@ -65,8 +65,11 @@ def _servers(impl: str, directory: str, scenario: Scenario) -> AbstractContextMa
     return Broker(impl, directory, scenario.conf, scenario.heap)
 
 
-def _signal_lone_broker(servers: Broker | Group | Proxied, how: int) -> None:
-    """An idle broker of Apache can keep a processor busy. A group must run on, or it would elect another master."""
+def _set_resting(servers: Broker | Group | Proxied, resting: bool) -> None:
+    """Keeps Apache's idle servers, which poll and spin, from taking the processors of another side."""
     cluster = servers.site if isinstance(servers, Proxied) else servers
     if len(cluster.brokers) == 1:
-        cluster.broker.send_signal(how)
+        cluster.broker.send_signal(signal.SIGSTOP if resting else signal.SIGCONT)
+        return
+    for server in *cluster.brokers, *cluster.controllers:  # A stopped group would elect another master.
+        Path(f"/proc/{server.process.pid}/autogroup").write_text("19" if resting else "0")
