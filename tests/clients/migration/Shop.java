@@ -41,7 +41,8 @@ public class Shop implements TransactionListener {
                 }
                 default -> producer.send(m);
             };
-            return result.getSendStatus();
+            return result.getSendStatus() + " " + result.getMessageQueue().getBrokerName() + " queue "
+                + result.getMessageQueue().getQueueId() + " offset " + result.getQueueOffset();
         });
     }
 

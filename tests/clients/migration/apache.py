@@ -82,6 +82,6 @@ class Apache(Cluster):
 
     def grpc(self, name: str, endpoint: str) -> Driver:
         home = self.directory / name
-        command = builds.java(home, "Driver", REPOSITORY / "tests/clients/interop/grpc/Driver.java", heap="128m",
-                              artifacts="client-java:5.2.0")
-        return self.enter_context(Driver(home, *command, endpoint, 15, *SHOP))
+        java, *rest = builds.java(home, "Driver", REPOSITORY / "tests/clients/interop/grpc/Driver.java", heap="128m",
+                                  artifacts="client-java:5.2.0")
+        return self.enter_context(Driver(home, java, "-Dplaces=true", *rest, endpoint, 15, *SHOP))

@@ -23,6 +23,7 @@ class Send(NamedTuple):
     began: float
     ended: float
     error: str  # Empty if it was acknowledged.
+    place: str  # The broker, queue and offset of an acknowledged message.
 
 
 def longest_gap(since: float, times: Sequence[float]) -> float:
@@ -68,8 +69,9 @@ class Application:
         except Failed as ended:  # The client has ended, which the next wait for its progress reports.
             succeeded, text = False, str(ended)
             self._stopping.set()
-        error = "" if succeeded and text in ("", "SEND_OK") else text
-        self.sends.append(Send(verb, body, began, time.monotonic(), error))
+        status, _, place = text.partition(" ")
+        error = "" if succeeded and status in ("", "SEND_OK") else text
+        self.sends.append(Send(verb, body, began, time.monotonic(), error, "" if error else place))
         return not error
 
     def acknowledged(self, since: float = 0) -> list[Send]:
@@ -102,10 +104,12 @@ class Application:
 
     def audit(self, group: str, in_order: bool = True) -> str:
         """Checks that a group has received all that was acknowledged, in order, and nothing before its time."""
-        wanted = {send.body for send in self.acknowledged() if send.verb != "rollback"}
+        wanted = {send.body: send.place for send in self.acknowledged() if send.verb != "rollback"}
 
         def missing() -> list[str]:
-            return sorted(wanted - set(self.driver.bodies[group]))
+            """Offset 0 on Apache's broker means that the consumer has begun behind its queue's first message."""
+            received = set(self.driver.bodies[group])
+            return [f"{body} at {place}" for body, place in wanted.items() if body not in received]
 
         wait(lambda: f"{len(missing())} messages in {group}: {missing()[:20]}", lambda: not missing(), 180)
         first, last = self.first_deliveries(group), collections.Counter[str]()

@@ -30,17 +30,29 @@ public class Driver {
                 case "simple" -> simple(words[1], words[2]);
                 case "subscribe" -> subscribe(words[1], words[2]);
                 case "receive" -> receive(words[2]);
-                default -> send(words[0], words[1], words[2]);
+                default -> {
+                    SendReceipt receipt = send(words[0], words[1], words[2]);
+                    if (receipt != null && Boolean.getBoolean("places")) return "SEND_OK " + place(receipt);
+                }
             }
             return null;
         });
     }
 
-    static void send(String verb, String topic, String body) throws Exception {
+    /** With -Dplaces=true, the answer to a plain or ordered send says where its message is stored. */
+    static String place(SendReceipt receipt) throws Exception {
+        return receipt.getClass().getMethod("getMessageQueue").invoke(receipt) + " offset "
+            + receipt.getClass().getMethod("getOffset").invoke(receipt);
+    }
+
+    /** Returns the receipt of a plain or ordered send, and otherwise null. */
+    static SendReceipt send(String verb, String topic, String body) throws Exception {
         MessageBuilder m = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body.getBytes()).setTag("tag");
         switch (verb) {
-            case "send" -> producer.send(m.build());
-            case "fifo" -> producer.send(m.setMessageGroup(body.startsWith("other") ? "other" : "key").build());
+            case "send", "fifo" -> {
+                if (verb.equals("fifo")) m.setMessageGroup(body.startsWith("other") ? "other" : "key");
+                return producer.send(m.build());
+            }
             case "priority" -> {
                 MessageBuilder.class.getMethod("setPriority", int.class).invoke(m, Integer.parseInt(body));
                 producer.send(m.build());
@@ -59,6 +71,7 @@ public class Driver {
                 if (body.equals("rollback")) transaction.rollback();
             }
         }
+        return null;
     }
 
     static void push(String topic, String group, boolean hangs) throws Exception {
