@@ -240,7 +240,10 @@ func (app *application) send(at door, f frame, allowed ...code.Response) *answer
 func (app *application) onEvent(c *conn, event *answer) {
 	switch rc := code.Request(event.Code); rc {
 	case code.PushReplyMessageToClient:
-		app.expected.arrive(arrival{replies, string(event.Body)})
+		app.expected.arrive(arrival{replies, string(event.Body)}, record{
+			bornMs: event.number("bornTimestamp"), storedMs: event.number("storeTimestamp"),
+			storeHost: event.field("storeHost"),
+		})
 	case code.NotifyConsumerIDsChanged, code.CheckTransactionState:
 	default:
 		app.complain("the other team has got the event "+rc.String(), fmt.Sprintf("%.600q", event.raw), otherClient)

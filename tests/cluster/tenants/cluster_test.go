@@ -70,7 +70,7 @@ type cluster struct {
 
 func startCluster(t *testing.T, binary string) *cluster {
 	c := &cluster{
-		t: t, binary: binary, dir: t.TempDir(), firstPort: freePorts(),
+		t: t, binary: binary, dir: folderKeptOnFailure(t), firstPort: freePorts(),
 		processes: map[string]*child.Process{}, logRead: map[string]int64{},
 	}
 	t.Cleanup(c.stop)
@@ -86,6 +86,19 @@ func startCluster(t *testing.T, binary string) *cluster {
 	c.createTeams()
 	c.startKeeper()
 	return c
+}
+
+// folderKeptOnFailure returns a temporary folder. A race may not recur, so a failure leaves the logs and stores there.
+func folderKeptOnFailure(t *testing.T) string {
+	dir := check.Must(os.MkdirTemp("", "tenants-"))
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the logs and stores are in %s", dir)
+		} else {
+			check.NoError(t, os.RemoveAll(dir))
+		}
+	})
+	return dir
 }
 
 // freePorts returns the first of portCount ports that are free on all hosts. They lie below those that the

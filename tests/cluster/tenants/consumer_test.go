@@ -90,7 +90,7 @@ func (app *application) take(r *reader, d delivery) (isFirst bool) {
 	if a := (arrival{r.name(), d.body}); r.topic == publicTopic && app.expected.hasArrived(a) {
 		return false // The administrator resends the first team's dead letters of this topic.
 	}
-	return app.expected.arrive(arrival{r.name(), d.body})
+	return app.expected.arrive(arrival{r.name(), d.body}, d.record)
 }
 
 // pull checks the stored offset, pulls, and commits. It returns the number of messages.
@@ -211,7 +211,12 @@ func (app *application) receiveGRPC(r *reader) (count int) {
 	for _, response := range responses {
 		if text := response.get("message", "body"); text.IsValid() {
 			f := r.facts().with(response.facts())
-			app.take(r, delivery{facts: f, body: string(text.Bytes())})
+			stored := record{
+				id: f[messageID], position: f[position], offset: f[queueOffset],
+				storeHost: response.text("message", "system_properties", "store_host"),
+				bornMs:    response.timeMs("born_timestamp"), storedMs: response.timeMs("store_timestamp"),
+			}
+			app.take(r, delivery{facts: f, body: string(text.Bytes()), record: stored})
 			entry := fmt.Sprintf(`{"messageId": %q, "receiptHandle": %q}`, f[messageID], f[receiptHandle])
 			entries = append(entries, entry)
 		}

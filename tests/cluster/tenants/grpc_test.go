@@ -143,6 +143,17 @@ func (r response) text(path ...protoreflect.Name) string {
 	return ""
 }
 
+// timeMs returns a time among the system properties of a received message, or 0.
+func (r response) timeMs(name protoreflect.Name) (ms int64) {
+	if seconds := r.get("message", "system_properties", name, "seconds"); seconds.IsValid() {
+		ms = seconds.Int() * 1e3
+	}
+	if nanos := r.get("message", "system_properties", name, "nanos"); nanos.IsValid() {
+		ms += nanos.Int() / 1e6
+	}
+	return ms
+}
+
 // status returns statusOK for a message without a status.
 func (r response) status() (code int, text string) {
 	if v := r.get("status", "code"); v.IsValid() {

@@ -58,6 +58,7 @@ type delivery struct {
 	facts      facts
 	body       string
 	properties message.Props
+	record     record
 }
 
 // deliveriesIn returns the messages in the answer to a pull or a pop. from names the group, the topic and the broker.
@@ -88,7 +89,11 @@ func deliveriesIn(a *answer, from facts) (all []delivery) {
 			handle.Offset = offset
 			f[receiptHandle] = handle.String() + " " + f[position] // Only gRPC needs the position.
 		}
-		all = append(all, delivery{f, string(v.Body()), v.Properties()})
+		stored := record{
+			id: f[messageID], position: f[position], offset: f[queueOffset], storeHost: v.StoreHost().String(),
+			bornMs: v.BornTimestamp(), storedMs: v.StoreTimestamp(),
+		}
+		all = append(all, delivery{f, string(v.Body()), v.Properties(), stored})
 	}
 	return all
 }
