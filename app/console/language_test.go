@@ -85,7 +85,7 @@ func TestTranslationsUseEveryArgumentOnce(t *testing.T) {
 // sentenceSources names the code whose English reaches the pages. After a file come the functions
 // and variables that matter, if not all do.
 var sentenceSources = []string{
-	"app/admin/status/[^u]*.go", // The console does not use upgrade.go.
+	"app/admin/status/[^bu]*.go", // The console uses neither brief.go nor upgrade.go.
 	"app/admin/adminclient/broker.go VersionOlder VersionUnknown Version ServerVersion",
 	"app/admin/adminclient/compare.go", "app/admin/adminclient/errors.go",
 	"app/admin/adminclient/preview.go Notes",

@@ -203,6 +203,7 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	if c.Offline {
 		rule.Format = rule.OfflineFormat
 		rule.Remedy = rule.OfflineRemedy
+		rule.Next = ""
 	}
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
 	a.Remedy = f.remedy(rule, c)

@@ -40,19 +40,19 @@ func (s *Status) firstRepair() Reason {
 	case hasFinding && cause != nil:
 		return cause.step()
 	case len(s.Problems) > 0:
-		return mend(s.Problems[0])
+		return mend(s.Problems[0]).inBrief(briefOfProblem)
 	case hasFinding:
 		return s.Findings[0].step()
 	case len(s.Faults) > 0:
-		return mend(s.Faults[0].Reason)
+		return mend(s.Faults[0].Reason).inBrief(briefOfFault)
 	case len(s.Unchecked) > 0:
-		return reasonf("find out why this could not be checked: %v", s.Unchecked[0])
+		return reasonf("find out why this could not be checked: %v", s.Unchecked[0]).inBrief(briefOfUnchecked)
 	case len(s.UnfinishedUpgrades) > 0:
 		return reasonf("when you no longer need the way back, run `castor upgrade finish`")
 	case len(s.UnknownSettings) > 0:
-		return mend(s.UnknownSettings[0])
+		return mend(s.UnknownSettings[0]).inBrief(briefOfUnknownSetting)
 	case len(s.Differences) > 0:
-		return mend(Reason{Text: s.Differences[0]})
+		return mend(Reason{Text: s.Differences[0]}).inBrief(briefOfDifference)
 	}
 	return Reason{}
 }
@@ -85,9 +85,9 @@ func (a Alert) concerns(g *GroupStatus) bool {
 
 func (a Alert) step() Reason {
 	if a.Remedy.Text == "" { // Only a newer castor knows it.
-		return mend(a.Summary)
+		return mend(a.Summary).inBrief(briefOfAlert(a.Name))
 	}
-	return reasonf("%v What to do: %v", a.Summary, a.Remedy)
+	return reasonf("%v What to do: %v", a.Summary, a.Remedy).inBrief(briefOfAlert(a.Name))
 }
 
 func mend(trouble Reason) Reason { return reasonf("mend this: %v", trouble) }
@@ -119,7 +119,7 @@ func (s *survey) rescueStep(st *Status) Reason {
 func remediesOf(alerts []Alert, name string) (remedies []Reason) {
 	for _, a := range alerts {
 		if a.Name == name {
-			remedies = append(remedies, a.Remedy)
+			remedies = append(remedies, a.Remedy.inBrief(briefOfAlert(a.Name)))
 		}
 	}
 	return remedies
@@ -135,7 +135,7 @@ func needsNoRescue(remedy Reason) bool {
 func (s *survey) stepToMaster(g *GroupStatus) Reason {
 	for _, q := range s.quorums {
 		if waiting := q.waiting[g.Name]; waiting != "" {
-			return reasonf("%v: %v", g.Name, waitingReason(g.Name, waiting, g.Replicas))
+			return reasonf("%v: %v", g.Name, waitingReason(g.Name, waiting, g.Replicas)).inBrief(briefOfWait(g.Name))
 		}
 	}
 	return Reason{}
@@ -156,10 +156,10 @@ func waitingReason(group, words string, replicas []ReplicaStatus) Reason {
 			return reasonf("%v; replica %d runs, so wait or mend its connection to the controllers; "+
 				"to give its messages up instead, stop it first", Reason{Text: cause}, awaited.ID)
 		}
-		r := reasonf("%v; to go on with the log of replica %d, run %v", Reason{Text: cause}, id,
-			cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", cluster, group, id))
+		elect := cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", cluster, group, id)
+		r := reasonf("%v; to go on with the log of replica %d, run %v", Reason{Text: cause}, id, elect)
 		if r.Text == words {
-			return r
+			return r.inBrief(briefOfLoss(elect))
 		}
 	}
 	return Reason{Text: words}

@@ -1,10 +1,13 @@
 package status
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -58,6 +61,38 @@ func TestALongStatusEndsWithAStepForAnyTrouble(t *testing.T) {
 	}
 }
 
+func TestTheBriefOfAStepHasACommandAndRepeatsNoAlert(t *testing.T) {
+	const longest = 160
+	for _, c := range scenarios {
+		w := newWatched()
+		c.change(w)
+		s := w.status(t)
+		brief := s.BriefNext()
+		check.Equal(t, c.want+": a command in "+brief, strings.Contains(brief, "run `"), s.NeedsAttention())
+		check.Equal(t, "the length of "+brief, len(brief) <= longest, true)
+		for _, a := range s.Findings {
+			check.Equal(t, a.Name+" is repeated in "+brief, strings.Contains(brief, a.Summary.Text), false)
+		}
+	}
+	w := newWatched()
+	w.down = []string{"c1", "c3"}
+	check.Equal(t, "a rescue", w.status(t).BriefNext(), "start the controllers, "+
+		"or if most have lost their data for good, run `castor admin reviveQuorum -a c2`")
+
+	fixable := Reason{Text: "it is wrong"}.run(cmdline.Build("castor site switch %s", "a b"))
+	s := &Status{Problems: []Reason{reasonf("%v: %v", "g", fixable)}}
+	s.ChooseNext()
+	check.Equal(t, "a problem", s.BriefNext(), "run `castor site switch 'a b'`")
+}
+
+func TestTheNextOfARuleHasOnlyCommandsOfItsRemedy(t *testing.T) {
+	for _, rule := range alertrule.All() {
+		for _, command := range regexp.MustCompile("`[^`]+`").FindAllString(rule.Next, -1) {
+			check.Equal(t, rule.Name+" has "+command, strings.Contains(rule.Remedy, command), true)
+		}
+	}
+}
+
 func TestALostHostComesBeforeTheProblemsThatItCauses(t *testing.T) {
 	problem := Reason{Text: "no healthy in-sync replica can take over"}
 	f := &findings{}
@@ -99,7 +134,9 @@ func TestNoLossIsOfferedWhileTheAwaitedReplicaRuns(t *testing.T) {
 		"another has its address": {ReplicaStatus{ID: 5, Addr: "b:1", LogEnd: 20}, true},
 		"it is not awaited":       {ReplicaStatus{ID: 3, Addr: "c:1", LogEnd: 20}, true},
 	} {
-		text := waitingReason("g", words, []ReplicaStatus{c.other, offered}).Text
-		check.Equal(t, name+": "+text, strings.Contains(text, "--acceptLoss"), c.offersLoss)
+		r := waitingReason("g", words, []ReplicaStatus{c.other, offered})
+		for _, text := range []string{r.Text, r.brief} {
+			check.Equal(t, name+": "+text, strings.Contains(text, "--acceptLoss"), c.offersLoss)
+		}
 	}
 }

@@ -51,8 +51,8 @@ func (s *survey) quorumProblems(q *quorumReport) (problems []Reason) {
 		}
 	}
 	if absent != nil {
-		problems = append(problems, reasonf(
-			"%v; start those hosts, and run `castor site rejoin` on each that was fenced", lacks(absent)))
+		problem := reasonf("%v; start those hosts, and run `castor site rejoin` on each that was fenced", lacks(absent))
+		problems = append(problems, problem.inBrief(briefOfAbsentHosts))
 	}
 	return problems
 }

@@ -17,9 +17,19 @@ type Reason struct {
 	Args []any // Each is a name, a number or another Reason.
 
 	operands operands // Only a remedy has them.
+	brief    string   // It says only what to do, with a command. It is empty if nothing shorter than Text is known.
 }
 
-func reasonf(id string, args ...any) Reason { return Reason{fmt.Sprintf(id, args...), id, args, nil} }
+// reasonf returns a sentence, which has the brief of the first reason among its arguments that has one.
+func reasonf(id string, args ...any) Reason {
+	r := Reason{Text: fmt.Sprintf(id, args...), ID: id, Args: args}
+	for _, arg := range args {
+		if part, ok := arg.(Reason); ok && r.brief == "" {
+			r.brief = part.brief
+		}
+	}
+	return r
+}
 
 // reasonOf returns the first line of an error.
 func reasonOf(err error) Reason { return Reason{Text: errorText(err)} }

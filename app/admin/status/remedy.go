@@ -106,6 +106,7 @@ func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 		maps.Copy(r.operands, name(&f.survey, c))
 	}
 	r.Text = r.Fill(r.Text)
+	r.brief = strings.TrimSuffix(r.Fill(rule.Next), ".")
 	return r
 }
 
@@ -118,4 +119,6 @@ var namers = []func(*survey, adminext.Condition) operands{
 }
 
 // run adds the command of castor that ends a problem.
-func (r Reason) run(command cmdline.Line) Reason { return reasonf("%v; run `%v`", r, command) }
+func (r Reason) run(command cmdline.Line) Reason {
+	return reasonf("%v; run `%v`", r, command).inBrief(briefOfCommand(command))
+}

@@ -284,7 +284,7 @@ func statusVerdict(s *status.Status, lines int) string {
 		verdict += "; " + oneLine(host) + " is drained"
 	}
 	if s.EndsWithNext(lines) { // Scripts read the verdict from the last line, so the step shares it.
-		verdict += "; next: " + oneLine(s.Next.Text)
+		verdict += "; next: " + oneLine(s.BriefNext())
 	}
 	return verdict
 }

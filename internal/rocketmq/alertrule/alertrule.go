@@ -7,7 +7,6 @@
 package alertrule
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,6 +93,9 @@ type Rule struct {
 	// castor, in backquotes.
 	Meaning, Remedy string
 	See             []string
+	// Next is the step for the last line of the status, if the remedy begins with a command or is a rescue. It has
+	// commands of Remedy, and gives the condition of each that can lose messages. Only one of its sentences applies.
+	Next string
 	// Operands has the placeholders of Remedy for the subject, and for the head and the tail of the detail. If it is
 	// nil, they are GROUP and TOPIC. ADDRESS also stands for the subject. Package status finds further names, and
 	// leaves out a sentence whose placeholder has no name in the case at hand.
@@ -112,7 +114,10 @@ const podLabels = "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} 
 
 // ForPods returns the rule in the words for a cluster in Kubernetes.
 func (r Rule) ForPods() Rule {
-	r.Remedy = cmp.Or(r.PodRemedy, r.Remedy)
+	if r.PodRemedy != "" {
+		r.Remedy = r.PodRemedy
+		r.Next = ""
+	}
 	r.Summary = strings.ReplaceAll(r.Summary, "{{ $labels.instance }}", podLabels)
 	return r
 }

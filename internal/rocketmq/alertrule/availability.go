@@ -67,6 +67,7 @@ var availability = []Rule{
 		Shared:  true,
 		Meaning: "A server's certificate ends within 30 days, and is in the last quarter of its life.",
 		Remedy:  renewCertificate,
+		Next:    "run `castor init -renew`, unless the certificate is your own.",
 		See:     []string{"../deploy/tls.md"},
 		PodRemedy: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor " +
 			"status`.",
@@ -82,6 +83,7 @@ var availability = []Rule{
 		Shared:   true,
 		Meaning:  "A certificate has ended, or the tool cannot verify it.",
 		Remedy:   renewCertificate,
+		Next:     "run `castor init -renew`, unless the certificate is your own.",
 		See:      []string{"../deploy/tls.md"},
 		PodRemedy: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor " +
 			"status`.",
@@ -104,6 +106,9 @@ var availability = []Rule{
 			"sends with fewer copies, at the risk of losing them. If the other site is lost, or most hosts are, " +
 			"run `castor site revive SITE`. If you have removed the group, run `castor admin deleteKvConfig -s " +
 			"CASTOR_DEPARTED_BROKERS -k REMOVED_NAME`.",
+		Next: "start the replicas, or to risk sends with fewer copies, " +
+			"run `castor config set minInSyncReplicas=COPIES -broker NAME`. " +
+			"start the replicas, or if they are lost, run `castor site revive SITE`.",
 		See: []string{"recovery.md#a-group-without-a-master", "../reference/mqadmin.md#broker-groups-that-are-down"},
 	},
 	{
@@ -119,6 +124,9 @@ var availability = []Rule{
 		Meaning: "Most controllers are down.",
 		Remedy: "Start the controllers. If most have lost their data for good, run `castor admin reviveQuorum " +
 			"-a SURVIVOR`. If most are lost with their site, run `castor site revive SITE`.",
+		Next: "start the controllers, or if most have lost their data for good, " +
+			"run `castor admin reviveQuorum -a SURVIVOR`. " +
+			"start the controllers, or if their site is lost, run `castor site revive SITE`.",
 		See: []string{"recovery.md#reviving-the-quorum"},
 	},
 	{
@@ -252,5 +260,6 @@ var availability = []Rule{
 		Remedy: "Let the producers check their sends from before the time that `castor missed list` shows. " +
 			"`castor find KEY` says whether a message is stored. Then run `castor missed dismiss -all`, " +
 			"which dismisses all missed messages.",
+		Next: "run `castor missed list`.",
 	},
 }

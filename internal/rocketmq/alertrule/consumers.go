@@ -35,7 +35,8 @@ var consumers = []Rule{
 		Meaning:       "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert).",
 		Remedy: "`castor consumer show GROUP` says why, and prints a command where one helps. Otherwise repair " +
 			"the slow consumer, or add consumers.",
-		See: []string{"console.md#find-the-slow-consumer"},
+		Next: "run `castor consumer show GROUP`.",
+		See:  []string{"console.md#find-the-slow-consumer"},
 	},
 	{
 		Name:      adminext.QueuesUnread,
@@ -54,6 +55,7 @@ var consumers = []Rule{
 		Meaning:   "A consumer group is online, but messages have waited 10 minutes in queues that no member reads.",
 		Remedy: "Give all members the same topics, start the missing ones, and restart those that do not " +
 			"pull. Run `castor consumer show GROUP` for the members and their queues.",
+		Next:       "run `castor consumer show GROUP`.",
 		LastResort: unsubscribe,
 	},
 	{
@@ -76,6 +78,7 @@ var consumers = []Rule{
 		Remedy: "List the messages with `castor missed list GROUP`. If a member's filter has skipped them, deliver " +
 			"them with `castor missed resend GROUP`. Otherwise accept the loss with `castor missed dismiss " +
 			"GROUP`.",
+		Next:       "run `castor missed list GROUP`.",
 		LastResort: giveUp,
 		See:        []string{"find.md#missed-messages"},
 	},
@@ -134,6 +137,7 @@ var consumers = []Rule{
 			"differently, so those named get nothing or skip messages.",
 		Remedy: "Give all members one filter, or each application its own group. `castor consumer show GROUP` " +
 			"lists their filters.",
+		Next: "run `castor consumer show GROUP`.",
 	},
 	{
 		Name:      adminext.ClientIDShared,
@@ -148,6 +152,7 @@ var consumers = []Rule{
 		Args:      []Arg{QuotedDetailHead, DetailTail},
 		Meaning:   "Several consumers have the same client id.",
 		Remedy:    "Give each consumer its own instance name. `castor consumer show GROUP` lists the members.",
+		Next:      "run `castor consumer show GROUP`.",
 	},
 	{
 		Name:      adminext.OrderIgnored,
@@ -206,7 +211,8 @@ var consumers = []Rule{
 		Remedy: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run " +
 			"`castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the " +
 			"console. To resend to lite, pull or broadcasting consumers, add `-to-topic`.",
-		See: []string{"find.md#dead-letters"},
+		Next: "run `castor deadletter list GROUP`.",
+		See:  []string{"find.md#dead-letters"},
 	},
 	{
 		Name:     adminext.BacklogFillsDisk,

@@ -20,4 +20,5 @@ var consumerFailing = Rule{
 	Meaning:   "A consumer group has [failed on nearly every message](#a-consumer-that-fails) for 2 minutes.",
 	Remedy: "Repair the consumer or what it depends on; its log says why it fails. " +
 		"`castor consumer show GROUP` lists its members, and counts the retries that come by themselves.",
+	Next: "run `castor consumer show GROUP`.",
 }

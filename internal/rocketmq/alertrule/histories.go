@@ -97,6 +97,7 @@ var histories = []Rule{
 		Shared:   true,
 		Meaning:  "A host has returned after a revival or a loss, with acknowledged messages that the cluster lacks.",
 		Remedy:   "Run `castor site resend`.",
+		Next:     "run `castor site resend`.",
 		See:      []string{"../deploy/sites.md#the-way-home"},
 	},
 }

@@ -68,7 +68,8 @@ var storage = []Rule{
 		Meaning:  "A damaged message could not be repaired.",
 		Remedy: "Check the disk, and let the producers repeat the messages. `castor missed list` shows which ones " +
 			"consumers have missed. Then run `castor missed dismiss -all`, which dismisses all missed messages.",
-		See: []string{"find.md#missed-messages"},
+		Next: "run `castor missed list`.",
+		See:  []string{"find.md#missed-messages"},
 	},
 	{
 		Name:     adminext.StoreUnusable,
@@ -83,7 +84,8 @@ var storage = []Rule{
 			"replica copies a healthy master by itself. If no replica or backup has the file, stop one broker " +
 			"that is in sync, give up the file's content with `castor store accept-loss -config FILE` on its " +
 			"host, and start it.",
-		See: []string{"recovery.md#a-damaged-store"},
+		Next: "run `castor doctor -address ADDRESS`.",
+		See:  []string{"recovery.md#a-damaged-store"},
 	},
 	{
 		Name:     adminext.ReplicasDiffer,
@@ -129,7 +131,8 @@ var storage = []Rule{
 		Meaning: "Requests to cold storage fail.",
 		Remedy: "Remove the cause that `castor doctor -address ADDRESS` names. The alert ends two minutes after the " +
 			"last failed read.",
-		See: []string{"cold-storage.md#when-it-is-unavailable"},
+		Next: "run `castor doctor -address ADDRESS`.",
+		See:  []string{"cold-storage.md#when-it-is-unavailable"},
 	},
 	{
 		Name:     adminext.ColdObjectLost,
@@ -157,7 +160,8 @@ var storage = []Rule{
 		Meaning:  "The bucket has archived an object.",
 		Remedy: "Restore the objects that `castor doctor -address ADDRESS` names, and change the bucket's lifecycle " +
 			"rules.",
-		See: []string{"cold-storage.md#missing-damaged-and-archived-objects"},
+		Next: "run `castor doctor -address ADDRESS`.",
+		See:  []string{"cold-storage.md#missing-damaged-and-archived-objects"},
 	},
 	{
 		Name:     adminext.ColdStorageUnchecked,
@@ -174,6 +178,7 @@ var storage = []Rule{
 		Causes:  []string{adminext.ColdStorageFailing},
 		Meaning: "No object could be checked for 10 minutes.",
 		Remedy:  "Restore the broker's access to the bucket. `castor doctor -address ADDRESS` says what fails.",
+		Next:    "run `castor doctor -address ADDRESS`.",
 	},
 	{
 		Name:     adminext.ColdStorageDamage,

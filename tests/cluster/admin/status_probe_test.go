@@ -279,7 +279,8 @@ func TestProbePassesEachProxyThroughAFailover(t *testing.T) {
 	master := servers.AwaitMaster("")
 	servers.Crash(servers.Broker(master))
 	c.awaitStatus("", 1, "(?s)"+master+" +absent.*"+want+
-		"not healthy: 1 problem, 2 alerts; next: "+master+" is down [^\n]*Start the host[^\n]*\n$")
+		"not healthy: 1 problem, 2 alerts; next: mend CastorProcessDown as told above, "+
+		"then run `castor status -wait 2m`\n$")
 }
 
 func TestProbeNamesTheRightThatAUserLacks(t *testing.T) {

@@ -171,6 +171,22 @@ func TestStatusPrintsTheCommandThatRemovesAReplica(t *testing.T) {
 	})
 }
 
+func TestTheLastLineRepeatsNoAlert(t *testing.T) {
+	s := &status.Status{
+		Healthy: true, NameServers: make([]status.NameServerStatus, 20),
+		Findings: []status.Alert{{
+			Name: "A", Summary: status.Reason{Text: "It is down."}, Remedy: status.Reason{Text: "Start it."},
+		}},
+	}
+	s.Alerts = s.Findings
+	s.ChooseNext()
+	var out strings.Builder
+	mqadmin.WriteStatus(&out, s)
+	_, last, _ := strings.Cut(out.String(), "\nneeds attention: ")
+	check.Equal(t, "the last line", last, "1 alert; next: mend A as told above, then run `castor status -wait 2m`\n")
+	check.Equal(t, "the step of the JSON", s.Next.Text, "It is down. What to do: Start it.")
+}
+
 func TestVerdictNamesAReplicaThatIsCatchingUp(t *testing.T) {
 	var out strings.Builder
 	mqadmin.WriteStatus(&out, &status.Status{Healthy: true, CatchingUp: []string{"mq3:10911"}})

@@ -86,7 +86,7 @@ def two_hosts_are_stopped(site: Site) -> None:
     for host in stopped:
         host.close()
     site.before_the_remedy()
-    site.next_step("Start the controllers")
+    site.next_step("start the controllers")
     for host in stopped:
         host.launch()
 
@@ -162,7 +162,7 @@ def the_first_site_returns_with_its_disks(site: Site) -> None:
     site.next_step("site revive").run("castor site revive")
     site.shop.works()
     finding = site.next_step("on each that was fenced")
-    finding.says("start those hosts")
+    finding.says("start the hosts")
     for host in east:
         check(host.launch().process.wait(60) and "castor site rejoin" in host.log(), f"{host.name} was not fenced")
         finding.run("castor site rejoin", "-c", str(host.directory / "castor.conf"))
