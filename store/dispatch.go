@@ -177,10 +177,10 @@ func (s *Store) enqueue(at int64, v *message.View, t *topicEntry, props *units.P
 // place puts one unit. In a log that Java has written, a topic that was deleted and made again starts over at 0; after a power loss
 // a queue may hold units that never were. Otherwise an offset that is taken, or that no queue can have reached, is a damaged number.
 func (s *Store) place(q *queue.Queue, offset int64, u queue.Unit, v *message.View) error {
-	err := q.Put(offset, u)
+	err := q.PutStored(offset, u, v.StoreTimestamp())
 	if errors.Is(err, queue.ErrTaken) && (offset == 0 || !s.holds(q, offset)) {
 		q.Cut(offset)
-		err = q.Put(offset, u)
+		err = q.PutStored(offset, u, v.StoreTimestamp())
 	}
 	if errors.Is(err, queue.ErrTaken) || errors.Is(err, queue.ErrOffset) {
 		s.oddRecord("a record with an impossible queue offset", u.Phy, v, err)

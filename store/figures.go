@@ -51,6 +51,9 @@ func (s *Store) KnownTimeAt(q *queue.Queue, offset int64) int64 {
 	if q == nil || q.IsView() {
 		return s.EstimateTimeAt(q, offset)
 	}
+	if ms := q.LastTime(offset); ms > 0 && offset >= q.Min() {
+		return ms
+	}
 	f := figure{q, q.Life(), timeAtOffset, offset}
 	ms, _, isListed := s.figures.Recall(f)
 	if !isListed {
@@ -97,10 +100,13 @@ func (s *Store) cachedTime(f figure) (ms, estimate int64) {
 	return 0, 0
 }
 
-// PacedTimeAt is TimeAt for a tool that may ask for every queue in turn. It leaves the disk to the log.
+// PacedTimeAt is TimeAt for a tool that may ask for every queue in turn. It leaves room at the disk for the log.
 func (s *Store) PacedTimeAt(q *queue.Queue, offset int64) (ms int64) {
 	if first, _ := q.LogBounds(); q.IsView() || first < s.Log.Min() { // The message may be in another tier.
-		s.pacer.Do(context.Background(), func() { ms = s.TimeAt(q, offset) })
+		s.pacer.DoAwaited(func() { ms = s.TimeAt(q, offset) })
+		return ms
+	}
+	if ms = q.LastTime(offset); ms > 0 {
 		return ms
 	}
 	return s.figures.Await(figure{q, q.Life(), timeAtOffset, offset})

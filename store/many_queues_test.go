@@ -122,6 +122,31 @@ func TestFiguresEndWithTheirTopic(t *testing.T) {
 	})
 }
 
+func TestTheTimeOfANewLastMessageNeedsNoRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWideStore(t)
+		var times []int64
+		for range 2 {
+			times = append(times, time.Now().UnixMilli())
+			w.put("T", 0, "k", 10)
+			time.Sleep(time.Minute)
+		}
+		reads := 0
+		w.figures.Read = func(f figure) int64 {
+			reads++
+			return w.readFigure(f)
+		}
+		q := w.Queues.Get("T", 0)
+		check.Equal(t, "the last time", w.PacedTimeAt(q, 1), times[1])
+		check.Equal(t, "the last time in a report", w.KnownTimeAt(q, 1), times[1])
+		_, _, isListed := w.figures.Recall(figure{q, q.Life(), timeAtOffset, 1})
+		check.Equal(t, "it is a figure from the log", isListed, false)
+		check.Equal(t, "reads", reads, 0)
+		q.Cut(1)
+		check.Equal(t, "the last time after a cut", w.PacedTimeAt(q, 0), times[0])
+	})
+}
+
 func TestColdQueuesAreNotTriedOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWideStore(t)

@@ -39,6 +39,17 @@ func (q *Queue) LogBounds() (first, last int64) {
 	return q.firstPhy, q.last.Phy
 }
 
+// LastTime returns the store time in ms of the message at an offset, if that is the last one and PutStored has added
+// it. Otherwise it returns 0.
+func (q *Queue) LastTime(offset int64) int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if offset != q.max.Load()-1 {
+		return 0
+	}
+	return q.lastMs
+}
+
 // CachedAt returns the unit of a message if it is in memory or in the page cache.
 func (q *Queue) CachedAt(offset int64) (_ Unit, ok bool) {
 	if q.source != nil {

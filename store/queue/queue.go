@@ -93,6 +93,7 @@ type Queue struct {
 	chunks   []*chunk    // units [memBase, max)
 	small    *smallChunk // replaces chunks while the units fit
 	last     Unit        // the unit at max-1; of size 0 if unknown
+	lastMs   int64       // The store time of the message at max-1, or 0 if it is unknown.
 	firstPhy int64       // lower bound of the log offset of the message at min
 	memBase  int64
 	written  int64 // units below it are in the files
@@ -139,7 +140,10 @@ func (q *Queue) Max() int64 {
 
 // Put adds the unit of a message. A unit that is there already is passed over; another one at its offset is ErrTaken. A queue
 // without messages starts at any offset, also at one below its own: a power loss may have left a later file and not the first.
-func (q *Queue) Put(offset int64, u Unit) error {
+func (q *Queue) Put(offset int64, u Unit) error { return q.PutStored(offset, u, 0) }
+
+// PutStored is Put for a caller that knows the store time of the message, which LastTime then returns.
+func (q *Queue) PutStored(offset int64, u Unit, storedMs int64) error {
 	top := q.max.Load()
 	if offset != top {
 		if offset < 0 || offset > maxOffset || offset > top+maxGap && q.min.Load() != top {
@@ -161,6 +165,7 @@ func (q *Queue) Put(offset int64, u Unit) error {
 		q.addedBytes += int64(u.Size)
 	}
 	q.appendLocked(u)
+	q.lastMs = storedMs
 	q.markLocked()
 	q.mu.Unlock()
 	return nil
@@ -192,6 +197,7 @@ func (q *Queue) gapLocked(offset, top int64) {
 func (q *Queue) emptyLocked(offset, logEnd int64) {
 	q.releaseLocked(offset)
 	q.written, q.synced, q.stale, q.last = offset, offset, 0, Unit{}
+	q.lastMs = 0
 	q.sums = blockSums{}
 	q.added = 0
 	q.addedBytes = 0
@@ -234,6 +240,7 @@ func (q *Queue) Cut(offset int64) {
 	}
 	q.forgetSumsLocked(offset, q.written)
 	q.stale, q.last = max(q.stale, q.written), Unit{}
+	q.lastMs = 0
 	q.written, q.synced = min(q.written, offset), min(q.synced, offset)
 	q.max.Store(offset)
 	q.markLocked()

@@ -1277,7 +1277,7 @@ var lockers = map[string][]string{
 		"ForgetDeleted",
 	},
 	"store/queue/known.go": {
-		"EstimateBytes", "Life", "LogBounds",
+		"EstimateBytes", "LastTime", "Life", "LogBounds",
 	},
 	"store/queue/load.go": {
 		"Reset",
@@ -1286,7 +1286,7 @@ var lockers = map[string][]string{
 		"Prepend",
 	},
 	"store/queue/queue.go": {
-		"Cut", "Put", "end", "read",
+		"Cut", "PutStored", "end", "read",
 	},
 	"store/queue/reader.go": {
 		"close", "openReader", "recall", "release", "remember",

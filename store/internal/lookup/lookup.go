@@ -111,7 +111,7 @@ func (c *Cache[K]) Get(k K) (value int64, isKnown bool) {
 func (c *Cache[K]) Await(k K) int64 {
 	value, isKnown, _ := c.Recall(k)
 	if !isKnown || value < 0 {
-		c.Pacer.Do(context.Background(), func() { value = c.Read(k) })
+		c.Pacer.DoAwaited(func() { value = c.Read(k) })
 		c.Put(k, value)
 	}
 	return value

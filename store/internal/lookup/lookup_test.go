@@ -75,14 +75,41 @@ func TestCallersShareHalfOfTheTime(t *testing.T) {
 		c, _ := slowCache(t)
 		began := time.Now()
 		var callers sync.WaitGroup
-		for caller := range int64(8) {
+		for range 8 {
 			callers.Go(func() {
-				for i := range int64(250) {
-					c.Await(caller*125 + i/2)
+				for range 125 {
+					c.Pacer.Do(t.Context(), func() { c.Read(0) })
 				}
 			})
 		}
 		callers.Wait()
 		check.Equal(t, "the time of 1,000 reads", time.Since(began).Round(time.Second), 8*time.Second)
+	})
+}
+
+func TestAFewAwaitedReadsRunAtOnceAndNoneRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reads atomic.Int64
+		answer := make(chan struct{})
+		c := &Cache[int64]{Pacer: &Pacer{Clock: clock.Real{}}, Read: func(k int64) int64 {
+			reads.Add(1)
+			<-answer
+			return k
+		}}
+		const callers = 3 * maxAwaited
+		for caller := range int64(callers) {
+			go func() {
+				c.Await(caller)
+				c.Await(caller)
+			}()
+		}
+		for answered := range int64(callers) {
+			synctest.Wait()
+			check.Equal(t, "reads that have begun", reads.Load(), min(answered+maxAwaited, callers))
+			time.Sleep(time.Second)
+			answer <- struct{}{}
+		}
+		synctest.Wait()
+		check.Equal(t, "reads", reads.Load(), callers)
 	})
 }

@@ -11,7 +11,10 @@ import (
 // burst is the credit that an idle time leaves. It also bounds the work that one step counts as.
 const burst = 50 * time.Millisecond
 
-// Pacer keeps optional reads from crowding out the log. All its users together work for half of the time, so
+// maxAwaited is the number of awaited steps that may run at once. A write of the log can wait behind that many reads.
+const maxAwaited = 4
+
+// Pacer keeps optional reads from crowding out the log. All users of Do together work for half of the time, so
 // they have less than one request at the disk on average. A slow or busy disk thus gets fewer of them, and
 // reads from the page cache are hardly delayed. It is safe for concurrent use.
 type Pacer struct {
@@ -19,6 +22,18 @@ type Pacer struct {
 
 	mu   sync.Mutex
 	paid time.Time // The work so far is paid for at this time.
+
+	once    sync.Once
+	awaited chan struct{} // It has an element for each running step of DoAwaited.
+}
+
+// DoAwaited runs a step for which a client waits. It does not rest, because each rest would add to the time of the
+// answer, but only a few such steps run at once.
+func (p *Pacer) DoAwaited(step func()) {
+	p.once.Do(func() { p.awaited = make(chan struct{}, maxAwaited) })
+	p.awaited <- struct{}{}
+	defer func() { <-p.awaited }()
+	step()
 }
 
 // Do runs a step and then rests, so the caller must hold no lock. It reports whether ctx goes on.
