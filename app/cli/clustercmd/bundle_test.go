@@ -11,6 +11,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -181,6 +183,21 @@ func TestSecretsWithOddCharactersAreMasked(t *testing.T) {
 	}
 	const harmless = `{"url":"http://h/b","client":"10.0.0.1@4711","passwords":{},"e":"open a: no such file"}`
 	check.Equal(t, "other text", string(redact([]byte(harmless))), harmless)
+}
+
+func TestOnlyLinesWithACueAreSearchedForSecrets(t *testing.T) {
+	searches := 0
+	defer func(places []secretPlace) { secretPlaces = places }(slices.Clone(secretPlaces))
+	for i, p := range secretPlaces {
+		secretPlaces[i].pattern = func() *regexp.Regexp {
+			searches++
+			return p.pattern()
+		}
+	}
+	harmless := strings.Repeat("\t\"topicName\":\"Orders\",\n", 1000)
+	got := string(redact([]byte(harmless + "a PassWord=X\n" + harmless)))
+	check.Equal(t, "the text", got, harmless+"a PassWord="+conf.Mask+"\n"+harmless)
+	check.Equal(t, "searches", searches, 1)
 }
 
 func testBundleToStandardOutput(t *testing.T, s *shell) {
