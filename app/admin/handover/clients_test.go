@@ -1,11 +1,16 @@
 package handover
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestEachMemberOfABroadcastMustReadTheNewQueues(t *testing.T) {
@@ -23,4 +28,23 @@ func TestEachMemberOfABroadcastMustReadTheNewQueues(t *testing.T) {
 		check.Equal(t, fmt.Sprintf("%+v is shown", c), shown, c.arrived)
 		check.Equal(t, fmt.Sprintf("%+v must wait", c), err != nil, !c.arrived)
 	}
+}
+
+// refusing is a transport on which no consumer is online.
+type refusing struct{ requests []code.Request }
+
+func (r *refusing) Call(
+	_ context.Context, _ string, rc code.Request, _ header.Appender, _ []byte,
+) (*remoting.Reply, error) {
+	r.requests = append(r.requests, rc)
+	return nil, &adminclient.ResponseError{Code: code.ConsumerNotOnline}
+}
+
+func TestAGroupThatDoesNotBroadcastCostsOneRequest(t *testing.T) {
+	var transport refusing
+	run := Runner{Client: adminclient.New(adminclient.Config{Transport: &transport})}
+	master := adminclient.Broker{Name: "a", Addr: "a:1"}
+	_, known := run.BroadcastLag(t.Context(), master, adminclient.Subscription{Group: "G", Topic: "T"})
+	check.Equal(t, "the lag is known", known, false)
+	check.Equal(t, "requests", fmt.Sprint(transport.requests), fmt.Sprint([]code.Request{code.GetConsumerConnectionList}))
 }

@@ -113,29 +113,38 @@ func (run *Runner) positions(ctx context.Context, hosts map[string][]string, o O
 func (run *Runner) BroadcastLag(
 	ctx context.Context, master adminclient.Broker, sub adminclient.Subscription,
 ) (lag int64, known bool) {
-	p, err := run.position(ctx, []adminclient.Broker{master}, sub)
+	p, err := run.positionOfMembers(ctx, []adminclient.Broker{master}, sub)
 	return p.lag, err == nil && p.ofMembers
 }
 
-func (run *Runner) position(
+// positionOfMembers sets ofMembers if the consumer group broadcasts, and all its members have told their offsets.
+func (run *Runner) positionOfMembers(
 	ctx context.Context, brokers []adminclient.Broker, sub adminclient.Subscription,
 ) (position, error) {
 	p := position{Subscription: sub}
 	plain, _, _ := strings.Cut(sub.Group, "@")
 	online, err := run.Client.Consumers(ctx, brokers, plain)
-	if err == nil && online.MessageModel == body.Broadcasting {
-		r, err := run.readMembers(ctx, brokers, plain, sub.Topic)
-		if err != nil {
-			return p, err
-		}
-		if len(r.members) > 0 && !slices.ContainsFunc(r.members, member.isSilent) {
-			queues, err := run.Client.TopicStats(ctx, brokers, sub.Topic)
-			if err == nil {
-				p.ofMembers = true
-				p.ends, p.lag = broadcastLag(r.members, queues)
-			}
-			return p, err
-		}
+	if broadcasts := err == nil && online.MessageModel == body.Broadcasting; !broadcasts {
+		return p, nil
+	}
+	r, err := run.readMembers(ctx, brokers, plain, sub.Topic)
+	if err != nil || len(r.members) == 0 || slices.ContainsFunc(r.members, member.isSilent) {
+		return p, err
+	}
+	queues, err := run.Client.TopicStats(ctx, brokers, sub.Topic)
+	if err == nil {
+		p.ofMembers = true
+		p.ends, p.lag = broadcastLag(r.members, queues)
+	}
+	return p, err
+}
+
+func (run *Runner) position(
+	ctx context.Context, brokers []adminclient.Broker, sub adminclient.Subscription,
+) (position, error) {
+	p, err := run.positionOfMembers(ctx, brokers, sub)
+	if err != nil || p.ofMembers {
+		return p, err
 	}
 	stats, err := run.Client.ConsumeStats(ctx, brokers, sub.Group, sub.Topic)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/handover"
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -100,13 +101,8 @@ func (t *tool) readRemains(ctx context.Context, name string, excused adminext.Re
 		Exact: report.Exact, Notes: report.Left,
 		TakesRetries: handover.IsWritable(int32(state.Config.Int("brokerPermission").V)),
 	}
+	t.recountBroadcasts(ctx, masters[i], report.Debts)
 	for _, d := range report.Debts {
-		if d.Kind == adminext.DebtLag {
-			sub := adminclient.Subscription{Group: d.Group, Topic: d.Topic}
-			if lag, known := t.runner().BroadcastLag(ctx, masters[i], sub); known {
-				d.Count = lag
-			}
-		}
 		if excused.Excuses(d) {
 			left.Notes = append(left.Notes, "given up: "+describe(d))
 		} else if d.Count > 0 {
@@ -142,4 +138,17 @@ func (t *tool) readRemains(ctx context.Context, name string, excused adminext.Re
 		}
 	}
 	return left, cmp.Or(err, unread)
+}
+
+// recountBroadcasts replaces the lag of each broadcasting consumer group by that of its members, if they tell it.
+func (t *tool) recountBroadcasts(ctx context.Context, master adminclient.Broker, debts []adminext.Debt) {
+	run := t.runner()
+	cluster.Parallel(debts, func(i int, d adminext.Debt) {
+		if d.Kind != adminext.DebtLag {
+			return
+		}
+		if lag, known := run.BroadcastLag(ctx, master, adminclient.Subscription{Group: d.Group, Topic: d.Topic}); known {
+			debts[i].Count = lag
+		}
+	})
 }

@@ -24,7 +24,7 @@ func defineRebalance(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if *pause < 0 {
 			return errors.New("-pause is negative")
 		}
-		report, err := status.Read(ctx, t.client, status.Options{})
+		report, err := status.Read(ctx, t.client, status.Options{WithoutAlerts: true})
 		if err != nil {
 			return err
 		}
