@@ -11,6 +11,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"sync"
 
 	"go.yaml.in/yaml/v3"
 
@@ -331,8 +332,20 @@ func (d *decoder) merge(n *yaml.Node, at place, depth int) (list []entry) {
 	return list
 }
 
-// fieldsOf returns the names that a structure has in a file, and the index of each field.
+// knownFields has the fieldList of each type that was asked for. A file has thousands of values of a few types.
+var knownFields sync.Map
+
+type fieldList struct {
+	names   []string
+	indexes [][]int
+}
+
+// fieldsOf returns the names that a structure has in a file, and the index of each field. They must not be modified.
 func fieldsOf(t reflect.Type) (names []string, indexes [][]int) {
+	if known, ok := knownFields.Load(t); ok {
+		list := known.(fieldList)
+		return list.names, list.indexes
+	}
 	for _, f := range reflect.VisibleFields(t) {
 		// The name of a consumer group is its key.
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "groupName" {
@@ -340,6 +353,7 @@ func fieldsOf(t reflect.Type) (names []string, indexes [][]int) {
 			indexes = append(indexes, f.Index)
 		}
 	}
+	knownFields.Store(t, fieldList{names, indexes})
 	return names, indexes
 }
 

@@ -1,6 +1,7 @@
 package applycmd
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/app/admin/change"
 	"github.com/castor-mq/castor/app/admin/planner"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -118,6 +120,8 @@ func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool 
 	if have == nil {
 		have = usual
 		sign = "+"
+	} else if bytes.Equal(fastjson.Marshal(have), fastjson.Marshal(value)) { // Most of a file is unchanged.
+		return false
 	}
 	before := adminclient.Fields(have)
 	after := adminclient.Fields(value)
