@@ -207,7 +207,9 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
 	list.addIf(g.Untaken > g.Holds, untaken, g.Untaken-g.Holds)
 	list.addIf(awaiting != "" && g.Clients == 0, resetKept, awaiting)
-	list.addIf(g.Disabled && isInUse, enableHint, cmdline.Build("castor consumer update %s -enabled=true", g.Group))
+	if g.Disabled && isInUse { // Building a command costs more than all other findings of a group.
+		list.addIf(true, enableHint, cmdline.Build("castor consumer update %s -enabled=true", g.Group))
+	}
 	list.addIf(ignoring != nil, resetIgnored, NameQueues(ignoring))
 	for _, topic := range slices.Sorted(maps.Keys(g.Unmatched)) {
 		list.addIf(true, unmatched, g.Unmatched[topic], topic)

@@ -224,3 +224,12 @@ func TestTheNewestTrendCorrectsRatesThatIncludeAPause(t *testing.T) {
 	f(diluted, []int64{5000, 550, 600}, slow) // A reset.
 	f(adminext.Rates{Produced: 20, Early: true}, nil, "Messages have waited for more than 15 s.")
 }
+
+func TestAHealthyGroupBuildsNoCommand(t *testing.T) {
+	g := late(0)
+	forVerdict := testing.AllocsPerRun(10, func() { g.Verdict() })
+	forCommand := testing.AllocsPerRun(10, func() { cmdline.Build("castor consumer update %s -enabled=true", g.Group) })
+	if forVerdict >= forCommand {
+		t.Errorf("the verdict takes %v allocations, and a command %v", forVerdict, forCommand)
+	}
+}
