@@ -126,8 +126,8 @@ func (p *page) noteOverrides(overrides []planner.Sentence) {
 // presentGroup returns what some brokers know of a consumer group.
 func (r *request) presentGroup(brokers []adminclient.Broker, name string) *planner.Cluster {
 	present := &planner.Cluster{}
-	for b, all := range askEach(r, brokers, r.admin.Groups) {
-		present.Add(b, all.SubscriptionGroupTable)
+	for b, table := range askEachAbout(r, brokers, r.admin.OneGroup, name) {
+		present.Add(b, table)
 	}
 	present.ReadMembers(r.ctx, r.admin, name)
 	return present

@@ -248,11 +248,11 @@ func (r *request) sentGroupForm() *form {
 
 // groupConfig returns a group's settings, or the defaults with an empty name.
 func (r *request) groupConfig(b adminclient.Broker) (body.SubscriptionGroupConfig, error) {
-	all, err := r.admin.Groups(r.ctx, b.Addr)
+	table, err := r.admin.OneGroup(r.ctx, b.Addr, r.text("group"))
 	if err != nil {
 		return body.SubscriptionGroupConfig{}, err
 	}
-	c, ok := all.SubscriptionGroupTable[r.text("group")]
+	c, ok := table[r.text("group")]
 	if !ok {
 		c.SetDefaults()
 	}
@@ -350,16 +350,8 @@ func deleteGroup(r *request) error {
 		return nil
 	}
 	return r.redirect(r.edit(func(e *change.Editor) error {
-		exists := func(other string) bool { return r.mayHaveGroup(e.Masters(), other) }
+		exists := func(other string) bool { return r.admin.MayHaveGroup(r.ctx, e.Masters(), other) }
 		_, err := e.DeleteGroup(r.ctx, change.GroupDeletion{Name: group, Exists: exists})
 		return err
 	}), "/groups?done=1")
-}
-
-// mayHaveGroup reports whether one of some brokers has a consumer group, or cannot say.
-func (r *request) mayHaveGroup(brokers []adminclient.Broker, name string) bool {
-	return slices.ContainsFunc(brokers, func(b adminclient.Broker) bool {
-		all, err := r.admin.Groups(r.ctx, b.Addr)
-		return err != nil || all.SubscriptionGroupTable[name].GroupName != ""
-	})
 }

@@ -54,11 +54,11 @@ func (c *Client) retryReaders(ctx context.Context, group, topic string, home Bro
 	}
 	_, err = c.DeadLetterCounts(ctx, home.Addr, group)
 	r.popsRead = Code(err) != code.RequestCodeNotSupported
-	groups, err := c.Groups(ctx, home.Addr)
+	groups, err := c.OneGroup(ctx, home.Addr, group)
 	if err != nil {
 		return nil, err
 	}
-	if config, ok := groups.SubscriptionGroupTable[group]; ok || rocketmq.IsLMQGroup(group) {
+	if config, ok := groups[group]; ok || rocketmq.IsLMQGroup(group) {
 		r.config = &config
 	}
 	r.members, r.membersErr = c.Consumers(ctx, append(readableBrokers(r.origin), home), group)

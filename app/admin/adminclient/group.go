@@ -11,6 +11,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -20,6 +22,30 @@ import (
 func (c *Client) Groups(ctx context.Context, addr string) (*body.SubscriptionGroupWrapper, error) {
 	req := request{Code: code.GetAllSubscriptionGroupConfig}
 	return readTable(c, c.pageCall(ctx, addr, req), addGroups)
+}
+
+// OneGroup returns a table with the consumer group of a name, which is empty if the broker lacks that group. Only
+// Castor's broker spares itself the others. Apache's request for one group is of no use, because it would create it.
+func (c *Client) OneGroup(ctx context.Context, addr, name string) (map[string]body.SubscriptionGroupConfig, error) {
+	call := c.pageCall(ctx, addr, request{Code: code.GetAllSubscriptionGroupConfig})
+	all, err := readTable(c, func(h header.Appender) (*remoting.Reply, error) {
+		return call(rocketmq.WithFields(h, adminext.OneGroupField, name))
+	}, addGroups)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(all.SubscriptionGroupTable, func(other string, _ body.SubscriptionGroupConfig) bool {
+		return other != name
+	})
+	return all.SubscriptionGroupTable, nil
+}
+
+// MayHaveGroup reports whether one of some brokers has a consumer group, or cannot say.
+func (c *Client) MayHaveGroup(ctx context.Context, brokers []Broker, name string) bool {
+	return slices.ContainsFunc(brokers, func(b Broker) bool {
+		table, err := c.OneGroup(ctx, b.Addr, name)
+		return err != nil || len(table) > 0
+	})
 }
 
 // UserGroups is Groups without the groups of servers and tools.

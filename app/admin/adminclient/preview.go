@@ -166,8 +166,7 @@ func (c *Client) isClosedTo(ctx context.Context, b Broker, r Reset) bool {
 	if t, err := c.TopicMapping(ctx, b.Addr, r.Topic); err == nil && t.Perm&rocketmq.PermRead == 0 {
 		return true
 	}
-	groups, err := c.Groups(ctx, b.Addr)
-	return err == nil && groups.SubscriptionGroupTable[r.Group].GroupName == ""
+	return !c.MayHaveGroup(ctx, []Broker{b}, r.Group)
 }
 
 // skipsRetries reports whether a broker would skip the retries of popped messages.

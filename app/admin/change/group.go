@@ -13,7 +13,7 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// GroupTable has the consumer groups of one master, by name.
+// GroupTable has some consumer groups of one master, by name.
 type GroupTable = map[string]body.SubscriptionGroupConfig
 
 // GroupRequest creates or replaces a consumer group, as the request of Apache's tool does.
@@ -32,7 +32,7 @@ type GroupRequest struct {
 // PutGroup sends a consumer group to the masters.
 func (e *Editor) PutGroup(ctx context.Context, r GroupRequest) error {
 	return e.eachNarrowing(&r.Scope, func(b adminclient.Broker) error {
-		had, unread := e.readGroups(ctx, b)
+		had, unread := e.Client.OneGroup(ctx, b.Addr, r.Name)
 		request, err := r.For(had[r.Name], unread)
 		if err != nil || request == nil {
 			return err
@@ -46,15 +46,6 @@ func (e *Editor) PutGroup(ctx context.Context, r GroupRequest) error {
 		}
 		return err
 	})
-}
-
-// readGroups reads the whole table, because the request for one consumer group would create it.
-func (e *Editor) readGroups(ctx context.Context, b adminclient.Broker) (GroupTable, error) {
-	all, err := e.Client.Groups(ctx, b.Addr)
-	if err != nil {
-		return nil, err
-	}
-	return all.SubscriptionGroupTable, nil
 }
 
 // GroupDeletion is the deletion of a consumer group.

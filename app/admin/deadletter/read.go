@@ -65,10 +65,9 @@ func Read(ctx context.Context, client *adminclient.Client, group string, spans [
 
 // readGroup returns nil after a failure too, which only leaves the causes unknown.
 func readGroup(ctx context.Context, client *adminclient.Client, addr, name string) *body.SubscriptionGroupConfig {
-	if all, err := client.Groups(ctx, addr); err == nil {
-		if config, ok := all.SubscriptionGroupTable[name]; ok {
-			return &config
-		}
+	table, _ := client.OneGroup(ctx, addr, name)
+	if config, ok := table[name]; ok {
+		return &config
 	}
 	return nil
 }

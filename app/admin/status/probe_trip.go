@@ -57,11 +57,11 @@ func (t *trip) toGroup(ctx context.Context, name string) outcome {
 
 // isReaderDisabled reports whether an operator has stopped the group that reads probes, which no application notices.
 func (t *trip) isReaderDisabled(ctx context.Context, master string) bool {
-	all, err := t.client.Groups(ctx, master)
+	table, err := t.client.OneGroup(ctx, master, probe.Group)
 	if err != nil {
 		return false
 	}
-	reader, exists := all.SubscriptionGroupTable[probe.Group]
+	reader, exists := table[probe.Group]
 	return exists && !reader.ConsumeEnable
 }
 

@@ -191,13 +191,13 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 	}
 }
 
-// groupTables has the consumer groups that the user may see, by the name of each broker group.
+// groupTables has the result of Client.OneGroup for the command line's consumer group, by the name of each broker group.
 type groupTables map[string]map[string]body.SubscriptionGroupConfig
 
-func (all groupTables) read(ctx context.Context, c *adminclient.Client, b adminclient.Broker) error {
-	groups, err := c.Groups(ctx, b.Addr) // The request for one group would create it.
+func (all groupTables) read(ctx context.Context, t *tool, b adminclient.Broker) error {
+	table, err := t.client.OneGroup(ctx, b.Addr, t.operand)
 	if err == nil {
-		all[b.Name] = groups.SubscriptionGroupTable
+		all[b.Name] = table
 	}
 	return err
 }
@@ -212,10 +212,16 @@ func (all groupTables) first(name string) (_ body.SubscriptionGroupConfig, found
 	return body.SubscriptionGroupConfig{}, false
 }
 
-func (t *tool) groupNotFound(ctx context.Context, all groupTables) error {
+// groupNotFound suggests a consumer group of those broker groups of a roster that have told their tables.
+func (t *tool) groupNotFound(ctx context.Context, r *adminclient.Roster, tables groupTables) error {
 	var names []string
-	for _, groups := range all {
-		names = append(names, sortedKeys(groups)...)
+	for _, b := range r.Groups() {
+		if _, hasAnswered := tables[b.Name]; !hasAnswered {
+			continue
+		}
+		if all, err := t.client.Groups(ctx, b.Addr); err == nil {
+			names = append(names, sortedKeys(all.SubscriptionGroupTable)...)
+		}
 	}
 	slices.Sort(names)
 	return t.notFound(ctx, adminclient.KindGroup, nearest.Hint(t.operand, slices.Compact(names)))
@@ -231,12 +237,12 @@ func (t *tool) existingGroup(ctx context.Context, topic string) (*adminclient.Ro
 	return r, tables, err
 }
 
-// groupsOn returns the consumer groups of a roster, which include the command line's. They are the neighbors'
-// if only those have it. It notes the broker groups that are left out.
+// groupsOn returns the tables of a roster, of which one has the command line's consumer group. They are the
+// neighbors' if only those have it. It notes the broker groups that are left out.
 func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster, ask askFunc) (groupTables, error) {
 	tables, err := t.searchGroups(ctx, r, ask)
 	if _, found := tables.first(t.operand); !found && err == nil {
-		return nil, t.groupNotFound(ctx, tables)
+		return nil, t.groupNotFound(ctx, r, tables)
 	}
 	return tables, err
 }
@@ -247,9 +253,9 @@ func (t *tool) searchGroups(ctx context.Context, r *adminclient.Roster, ask askF
 	others := groupTables{}
 	err := ask(r, func(b adminclient.Broker) error {
 		if t.client.IsNeighbor(b) {
-			return others.read(ctx, t.client, b)
+			return others.read(ctx, t, b)
 		}
-		return own.read(ctx, t.client, b)
+		return own.read(ctx, t, b)
 	})
 	for _, tables := range []groupTables{own, others} {
 		if _, found := tables.first(t.operand); found || err != nil {

@@ -47,7 +47,7 @@ func (c *groupChange) applyTo(group body.SubscriptionGroupConfig) body.Subscript
 	return group
 }
 
-// prepareGroupChange returns the roster, the consumer groups of all its masters, and the scope of a
+// prepareGroupChange returns the roster, the tables of all its masters, and the scope of a
 // change of the command line's group. Each broker group keeps for itself whether a consumer group
 // is enabled.
 func (t *tool) prepareGroupChange(
@@ -67,7 +67,7 @@ func (t *tool) prepareGroupChange(
 	}
 	tables := groupTables{}
 	for _, b := range r.Masters() {
-		if err := tables.read(ctx, t.client, b); err != nil {
+		if err := tables.read(ctx, t, b); err != nil {
 			return nil, nil, scope, unchanged("the consumer groups of %s cannot be read: %w", b.Name, err)
 		}
 	}
@@ -196,7 +196,7 @@ func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) erro
 		}
 		model, found := tables.first(t.operand)
 		if !found {
-			return t.groupNotFound(ctx, tables)
+			return t.groupNotFound(ctx, r, tables)
 		}
 		plan := t.planGroup(ctx, r, tables, model, given)
 		if len(plan.Updates) == 0 {
@@ -221,7 +221,7 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 			return err
 		}
 		if _, found := tables.first(t.operand); !found {
-			return t.groupNotFound(ctx, tables)
+			return t.groupNotFound(ctx, r, tables)
 		}
 		if members, err := t.client.Consumers(ctx, r.Masters(), t.operand); err == nil && !*force {
 			return unchanged("the group has members online, such as %q, which may create it again; "+
@@ -233,10 +233,8 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if err != nil {
 			return err
 		}
-		_, err = t.editor(r).DeleteGroup(ctx, change.GroupDeletion{Name: t.operand, Exists: func(group string) bool {
-			_, found := tables.first(group)
-			return found
-		}})
+		exists := func(other string) bool { return t.client.MayHaveGroup(ctx, r.Masters(), other) }
+		_, err = t.editor(r).DeleteGroup(ctx, change.GroupDeletion{Name: t.operand, Exists: exists})
 		if err != nil {
 			return err
 		}

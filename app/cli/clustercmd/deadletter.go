@@ -163,7 +163,7 @@ func (t *tool) groupOfLetters(
 		return &group, err
 	}
 	if routed, _ := t.client.TopicBrokers(ctx, message.DLQPrefix+t.operand); len(routed) == 0 {
-		return nil, t.groupNotFound(ctx, tables)
+		return nil, t.groupNotFound(ctx, r, tables)
 	}
 	missing := fmt.Sprintf("there is no consumer group %q, but its dead letters remain; dismiss them, or first run %v",
 		t.operand, cmdline.Build("castor consumer create %s", t.operand))

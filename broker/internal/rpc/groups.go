@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -51,6 +52,9 @@ func (x *GroupHandlers) Get(r *remoting.Request, h *header.GetSubscriptionGroupC
 
 // List serves GET_ALL_SUBSCRIPTIONGROUP_CONFIG.
 func (x *GroupHandlers) List(r *remoting.Request, h *header.GetAllSubscriptionGroupRequest) error {
+	if name, ok := r.Ext(adminext.OneGroupField); ok {
+		return x.listOne(r, name)
+	}
 	table := x.Tables.GroupTable()
 	all := x.Tables.Groups()
 	visible := x.Visible(r)
@@ -72,6 +76,15 @@ func (x *GroupHandlers) List(r *remoting.Request, h *header.GetAllSubscriptionGr
 		}
 	}
 	return replyGroups(r, &header.GetAllSubscriptionGroupResponse{TotalGroupNum: int32(len(all))}, table)
+}
+
+// listOne answers with a table that has one consumer group, or none.
+func (x *GroupHandlers) listOne(r *remoting.Request, name string) error {
+	groups := map[string]body.SubscriptionGroupConfig{}
+	if config, ok := x.Tables.Group(name); ok && x.Visible(r)(name) {
+		groups[name] = *config
+	}
+	return replyJSON(r, &body.SubscriptionGroupWrapper{SubscriptionGroupTable: groups})
 }
 
 // Forbidden serves UPDATE_AND_GET_GROUP_FORBIDDEN. Without the readable field it is only a query.

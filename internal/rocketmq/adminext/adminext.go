@@ -57,3 +57,7 @@ type PendingList struct {
 // sums over the queues. In GET_TOPIC_STATS_INFO it asks only for the time of the topic's last message, which is
 // UnknownAge until the broker has it in memory. Other brokers ignore it.
 const PerTopicField = "castorPerTopic"
+
+// OneGroupField in GET_ALL_SUBSCRIPTIONGROUP_CONFIG asks only for the consumer group that it names, without its read
+// bans. Unlike GET_SUBSCRIPTIONGROUP_CONFIG, that never creates the group. Other brokers ignore it.
+const OneGroupField = "castorOneGroup"
