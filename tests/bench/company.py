@@ -215,8 +215,10 @@ def exporter(run: Run) -> None:
     for turn in range(TURNS):
         with run.beside("the exporter", TURNS):
             master = run.master()
+            reads = run.disks[master].reads()
             rate = crawl(max(run.topics // TURNS, 1), functools.partial(collect, turn), 4)
             run.figure("a pass over all topics and groups, s", run.topics / rate)
+            run.figure("reads of the master's disk in this turn", run.disks[master].reads() - reads)
 
 
 def replay(run: Run) -> None:
@@ -267,7 +269,6 @@ def stall(run: Run) -> None:
     def follower() -> Server:
         return next(broker for broker in run.followers() if broker is not leader())
 
-    run.set("flushDiskType=SYNC_FLUSH")
     try:
         for whose, host in ("a follower", follower), ("the controllers' leader", leader), ("the master", run.master):
             run.heal()
@@ -293,7 +294,6 @@ def stall(run: Run) -> None:
     finally:
         run.limit(cloud_disk.UNLIMITED)
         run.heal()
-        run.set("flushDiskType=ASYNC_FLUSH")
 
 
 def failover(run: Run) -> None:

@@ -25,11 +25,25 @@ CAP_BYTES = 3 << 30
 RESERVED_HOURS = 100_000  # Kept images must not expire.
 KEYS: Fields = {
     "mappedFileSizeCommitLog": 512 << 10, "maxIndexNum": 50_000, "maxHashSlotNum": 1_000_000,
-    "maxMessageSize": 128 << 10, "fileReservedTime": RESERVED_HOURS, "metricsExporterType": "PROM",
-    "flushDiskType": "ASYNC_FLUSH"}
+    "maxMessageSize": 128 << 10, "fileReservedTime": RESERVED_HOURS, "metricsExporterType": "PROM"}
 # With these, Apache's brokers promise what Castor's do by default.
 APACHE_KEYS: Fields = {**clusters.SHORT_SPIN, "brokerId": -1, "allAckInSyncStateSet": "true", "minInSyncReplicas": 2,
                        "inSyncReplicas": 2, "timerWheelEnable": "false"}
+
+
+class Fleet(Process):
+    """The applications of tests/bench/fleet."""
+
+    def __init__(self, directory: Path, topics: int) -> None:
+        super().__init__(directory, programs.fleet(), topics)
+
+    def tell(self, *command: object) -> dict[str, Any]:
+        """Returns the answer to a command."""
+        assert self.process.stdout
+        print(*command, file=self.process.stdin, flush=True)
+        answer = self.process.stdout.readline()
+        check(answer, f"the fleet has ended: {self.log()}")
+        return dict(json.loads(answer))
 
 
 class Company(clusters.Cluster):
@@ -53,7 +67,8 @@ class Company(clusters.Cluster):
         for server in self.servers:
             server.program = [binary, f"mq{server.kind}"]
         self.exits: list[str] = []  # Servers that have ended by themselves, until that is reported.
-        self.fleet = Process(directory / "fleet", programs.fleet(), topics)
+        self.fleet = Fleet(directory / "fleet", topics)
+        self.tell = self.fleet.tell
         self.console_port = free_ports(1)[0]
         self.console = Process(directory / "console", binary, "console", "-n", self.namesrv.address,
                                "-listen", f"127.0.0.1:{self.console_port}")
@@ -158,14 +173,6 @@ class Company(clusters.Cluster):
 
         with ThreadPoolExecutor() as pool:
             list(pool.map(one, brokers or self.brokers))
-
-    def tell(self, *command: object) -> dict[str, Any]:
-        """Returns the fleet's answer to a command."""
-        assert self.fleet.process.stdout
-        print(*command, file=self.fleet.process.stdin, flush=True)
-        answer = self.fleet.process.stdout.readline()
-        check(answer, f"the fleet has ended: {self.fleet.log()}")
-        return dict(json.loads(answer))
 
     def tool(self, line: str, codes: tuple[int, ...] = (0,)) -> str:
         """Returns the output of a command of Castor, and adds it to the file `tools`."""
