@@ -1,10 +1,11 @@
 // Command load measures a proxy, Castor's or Apache's, for tests/bench.
 //
-//	load send|receive|idle ADDRESS TOPIC COUNT [FLAGS]
+//	load send|receive|idle|calls ADDRESS TOPIC COUNT [FLAGS]
 //	load bare ADDRESS
 //
 // send and receive print messages per second. idle connects COUNT consumers, prints a line, and
-// keeps them polling until its input ends. bare is a server that only decodes sends and acknowledges them.
+// keeps them polling until its input ends. calls times each call of the protocol COUNT times. bare is a
+// server that only decodes sends and acknowledges them.
 package main
 
 import (
@@ -79,15 +80,19 @@ func main() {
 		check(grpc.NewServer(grpc.UnknownServiceHandler(serveBare)).Serve(port))
 	}
 	if len(os.Args) < 5 {
-		check(errors.New("usage: load send|receive|idle ADDRESS TOPIC COUNT [FLAGS], or load bare ADDRESS"))
+		check(errors.New("usage: load send|receive|idle|calls ADDRESS TOPIC COUNT [FLAGS], or load bare ADDRESS"))
 	}
 	row := os.Args[1]
 	addr := os.Args[2]
 	topic := os.Args[3]
 	count, err := strconv.Atoi(os.Args[4])
 	check(err)
-	if row == "idle" {
+	switch row {
+	case "idle":
 		idle(addr, topic, count)
+		return
+	case "calls":
+		timeCalls(addr, topic, count)
 		return
 	}
 	shape := parseShape(topic, os.Args[5:])
@@ -200,11 +205,15 @@ func (c *client) open(ctx context.Context, method string, req proto.Message) grp
 	return stream
 }
 
-func (c *client) send() int64 {
-	id := lastID.Add(1)
-	m := &mqv2.Message{Topic: c.topic, Body: payload, SystemProperties: &mqv2.SystemProperties{
+func newMessage(topic *mqv2.Resource, id int64) *mqv2.Message {
+	return &mqv2.Message{Topic: topic, Body: payload, SystemProperties: &mqv2.SystemProperties{
 		MessageId: fmt.Sprintf("01%032X", id), BornTimestamp: timestamppb.Now(), BornHost: "load",
 	}}
+}
+
+func (c *client) send() int64 {
+	id := lastID.Add(1)
+	m := newMessage(c.topic, id)
 	if c.shape.keys > 0 {
 		m.SystemProperties.MessageType = mqv2.MessageType_FIFO
 		m.SystemProperties.MessageGroup = new(strconv.FormatInt(id%int64(c.shape.keys), 10))
@@ -215,15 +224,19 @@ func (c *client) send() int64 {
 	return 1
 }
 
+func (c *client) receiveRequest(batch int) *mqv2.ReceiveMessageRequest {
+	return &mqv2.ReceiveMessageRequest{
+		Group: c.group, MessageQueue: &mqv2.MessageQueue{Topic: c.topic}, FilterExpression: everything,
+		BatchSize: int32(batch), InvisibleDuration: durationpb.New(time.Hour),
+		LongPollingTimeout: durationpb.New(time.Minute),
+	}
+}
+
 // receive acknowledges each message with a call of its own, as the official clients do.
 func (c *client) receive() int64 {
 	ctx, cancel := context.WithTimeout(c.ctx, time.Minute)
 	defer cancel()
-	stream := c.open(ctx, "ReceiveMessage", &mqv2.ReceiveMessageRequest{
-		Group: c.group, MessageQueue: &mqv2.MessageQueue{Topic: c.topic}, FilterExpression: everything,
-		BatchSize: int32(c.shape.batch), InvisibleDuration: durationpb.New(time.Hour),
-		LongPollingTimeout: durationpb.New(time.Minute),
-	})
+	stream := c.open(ctx, "ReceiveMessage", c.receiveRequest(c.shape.batch))
 	var acks []grpc.ClientStream
 	for {
 		var part mqv2.ReceiveMessageResponse
