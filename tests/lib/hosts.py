@@ -23,9 +23,13 @@ class Host(Process):
         return ["sh", "-c", f'ulimit -d {MEMORY_KIB} && exec "$@"', "sh",
                 CASTOR, self.subcommand, "-c", self.directory / "castor.conf"]
 
+    def family(self) -> list[int]:
+        """Returns the ids of the server's process and of all its descendants."""
+        return _family(self.process.pid)
+
     def signal_all(self, how: int) -> None:
         """Signals the server and all its descendants, which have process groups of their own."""
-        for pid in _family(self.process.pid):
+        for pid in self.family():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, how)
 
