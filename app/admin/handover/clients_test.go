@@ -31,12 +31,12 @@ func TestEachMemberOfABroadcastMustReadTheNewQueues(t *testing.T) {
 }
 
 // refusing is a transport on which no consumer is online.
-type refusing struct{ requests []code.Request }
+type refusing struct{ requests int }
 
 func (r *refusing) Call(
-	_ context.Context, _ string, rc code.Request, _ header.Appender, _ []byte,
+	_ context.Context, _ string, _ code.Request, _ header.Appender, _ []byte,
 ) (*remoting.Reply, error) {
-	r.requests = append(r.requests, rc)
+	r.requests++
 	return nil, &adminclient.ResponseError{Code: code.ConsumerNotOnline}
 }
 
@@ -46,5 +46,5 @@ func TestAGroupThatDoesNotBroadcastCostsOneRequest(t *testing.T) {
 	master := adminclient.Broker{Name: "a", Addr: "a:1"}
 	_, known := run.BroadcastLag(t.Context(), master, adminclient.Subscription{Group: "G", Topic: "T"})
 	check.Equal(t, "the lag is known", known, false)
-	check.Equal(t, "requests", fmt.Sprint(transport.requests), fmt.Sprint([]code.Request{code.GetConsumerConnectionList}))
+	check.Equal(t, "requests", transport.requests, 1)
 }

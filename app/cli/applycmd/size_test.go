@@ -17,7 +17,8 @@ func TestTheFieldsOfATypeAreListedOnce(t *testing.T) {
 func TestAnUnchangedSettingIsNotTakenApart(t *testing.T) {
 	key := groupKey("g")
 	value := any(defaultGroup(key.Name))
-	g := &brokerGroup{Group: planner.Group{Settings: &adminclient.Settings{Values: map[adminclient.Key]any{key: value}}}}
+	settings := &adminclient.Settings{Values: map[adminclient.Key]any{key: value}}
+	g := &brokerGroup{Group: planner.Group{Settings: settings}}
 	var p plan
 	forPlan := testing.AllocsPerRun(10, func() { check.Equal(t, "a change", p.want(g, key, value, nil), false) })
 	forFields := testing.AllocsPerRun(10, func() { adminclient.Fields(value) })

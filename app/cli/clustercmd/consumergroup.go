@@ -191,7 +191,8 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 	}
 }
 
-// groupTables has the result of Client.OneGroup for the command line's consumer group, by the name of each broker group.
+// groupTables has the result of Client.OneGroup for the command line's consumer group, by the name
+// of each broker group.
 type groupTables map[string]map[string]body.SubscriptionGroupConfig
 
 func (all groupTables) read(ctx context.Context, t *tool, b adminclient.Broker) error {

@@ -147,7 +147,8 @@ func (t *tool) recountBroadcasts(ctx context.Context, master adminclient.Broker,
 		if d.Kind != adminext.DebtLag {
 			return
 		}
-		if lag, known := run.BroadcastLag(ctx, master, adminclient.Subscription{Group: d.Group, Topic: d.Topic}); known {
+		sub := adminclient.Subscription{Group: d.Group, Topic: d.Topic}
+		if lag, known := run.BroadcastLag(ctx, master, sub); known {
 			debts[i].Count = lag
 		}
 	})

@@ -85,7 +85,9 @@ func (w *stopwatch) route(addr string) *mqv2.MessageQueue {
 		Scheme: mqv2.AddressScheme_IPv4, Addresses: []*mqv2.Address{{Host: at.Addr().String(), Port: int32(at.Port())}},
 	}
 	route := call[mqv2.QueryRouteResponse](w, &mqv2.QueryRouteRequest{Topic: w.topic, Endpoints: proxy})
-	call[mqv2.QueryAssignmentResponse](w, &mqv2.QueryAssignmentRequest{Topic: w.topic, Group: w.group, Endpoints: proxy})
+	call[mqv2.QueryAssignmentResponse](w, &mqv2.QueryAssignmentRequest{
+		Topic: w.topic, Group: w.group, Endpoints: proxy,
+	})
 	call[mqv2.HeartbeatResponse](w, &mqv2.HeartbeatRequest{Group: w.group, ClientType: mqv2.ClientType_SIMPLE_CONSUMER})
 	return route[0].MessageQueues[0]
 }
