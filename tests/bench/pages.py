@@ -13,40 +13,47 @@ BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
 RESULTS, MANUAL = "tests/bench/README.md", "docs/reference/performance.md"
 CASTOR_CELL, PRODUCT_CELL, OTHER_CELL, RATIO_CELL, RESULT_CELL = 1, 2, 3, 4, 7
 
+# The loads that the manual shows on the local disk and on cloud disks.
+RATES = {
+    "application": "64 producers, one broker",
+    "application-unsynced": "64 producers, one broker",
+    "application-group": "64 producers, three replicas",
+    "application-group-unsynced": "64 producers, three replicas",
+    "application-tls": "64 producers, one broker with TLS",
+    "protected": "64 producers, three replicas with TLS",
+    "lone": "One producer, one broker",
+    "lone-unsynced": "One producer, one broker",
+    "kind-transaction": "Transactions",
+    "kind-transaction-unsynced": "Transactions",
+    "kind-large": "Bodies of 128 KiB",
+    "kind-level": "Delay levels",
+    "kind-timer": "Timers",
+    "kind-groups": "20 consumer groups",
+    "kind-topics": "200 topics",
+    "kind-sql": "An SQL92 filter that takes 1%",
+    "tools": "Apache's own tools, one broker",
+    "tools-protected": "Apache's own tools, three replicas with TLS",
+    "grpc-send": "gRPC sends",
+    "grpc-receive": "gRPC receives with acknowledgements",
+}
 # The rows of the manual. It also gets every row in which Apache is better.
 HEADLINES = {
-    "tools": "Apache's own tools, one broker (msg/s)",
-    "tools-cpu": "Apache's own tools, one broker: the servers' processor time (µs/msg)",
-    "tools-protected": "Apache's own tools, three replicas with TLS (msg/s)",
-    "tools-protected-cpu": "Apache's own tools, three replicas with TLS: the servers' processor time (µs/msg)",
-    "protected": "Three replicas with TLS: 64 producers and a consumer (msg/s)",
-    "application-tls": "One broker with TLS: 64 producers and a consumer (msg/s)",
-    "application": "One broker without TLS: 64 producers and a consumer (msg/s)",
-    "kind-large": "One broker without TLS: bodies of 128 KiB (msg/s)",
-    "kind-level": "One broker without TLS: delay levels (msg/s)",
-    "kind-timer": "One broker without TLS: timers (msg/s)",
-    "kind-transaction": "One broker without TLS: transactions (msg/s)",
-    "kind-groups": "One broker without TLS: 20 consumer groups (msg/s)",
-    "kind-topics": "One broker without TLS: 200 topics (msg/s)",
-    "kind-sql": "One broker without TLS: an SQL92 filter that takes 1% (msg/s)",
-    "grpc-send": "gRPC sends through the proxy (msg/s)",
-    "grpc-receive": "gRPC receives with acknowledgements (msg/s)",
-    "send-64": "Sends to one broker without TLS, 64 in flight (msg/s)",
-    "group-64": "The same to three replicas (msg/s)",
+    f"{prefix}{name}": f"{title}{disk}{', both modes' * name.endswith('-unsynced')} (msg/s)"
+    for prefix, disk in (("", ""), ("cloud-", ", cloud disks")) for name, title in RATES.items()
+} | {
     "backlog-cached": "Backlog in the page cache (msg/s)",
     "backlog-restarted": "The same after a restart of Castor (msg/s)",
     "backlog-sparse": "One of its ten topics, from disk (msg/s)",
     "backlog-beside": "All of it from disk, beside 1,000 sends a second (msg/s)",
     "backlog-p99": "99th percentile of those sends (ms)",
-    "replica-rate": "Copy to a new replica, beside 1,000 sends a second (MB/s)",
     "memory-resident": "Memory of an idle broker, resident (MiB)",
     "memory": "Of that, not backed by files (MiB)",
     "first-ack": "From the start to the first acknowledgement (s)",
 }
 PLOTS = {
     "performance-sends.svg": {
-        "protected": "Three replicas with TLS", "application-tls": "One broker with TLS",
-        "grpc-send": "gRPC sends", "grpc-receive": "gRPC receives with acks"},
+        "application": "One broker", "application-group": "Three replicas",
+        "cloud-application": "One broker, cloud disk", "cloud-application-group": "Three replicas, cloud disks"},
     "performance-backlog.svg": {
         "backlog-cached": "In the page cache", "backlog-restarted": "After a restart of Castor",
         "backlog-sparse": "One of ten topics, from disk", "backlog-beside": "From disk, beside a producer"},
@@ -95,8 +102,8 @@ def _missed_floors(cells: Cells) -> str:
     """Names the rows of both pages whose floors do not hold, or may not."""
 
     def named(*results: str) -> str:
-        return "; ".join(f'"{HEADLINES[name]}"' if name in HEADLINES else f"`{name}`"
-                         for name, line in cells.items() if line[RESULT_CELL] in results)
+        return "; ".join(f'"{HEADLINES.get(name, line[0])}"' for name, line in cells.items()
+                         if line[RESULT_CELL] in results)
 
     missed, unknown = named(report.FLOOR_MISSED), named(report.UNDECIDED, report.UNSTEADY)
     sentence = f"Missed floors, here and in the [further rows](../../{RESULTS}): {missed or 'none'}."

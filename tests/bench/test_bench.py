@@ -158,10 +158,10 @@ class Pages(unittest.TestCase):
         self.assertEqual(["pop"], self.write("pop", whole=True))
 
     def test_the_manual_has_the_headlines_and_every_loss(self):
-        self.write("protected", [1000], [2000])
+        self.write("application", [1000], [2000])
         self.write("pull")
         self.write("pop", [2], [1])
-        self.assertEqual([pages.HEADLINES["protected"], "title of pop (u)"],
+        self.assertEqual([pages.HEADLINES["application"], "title of pop (u)"],
                          re.findall(r"^\| (.+?) \| \d", self.manual.read_text(), re.MULTILINE))
         plot = self.manual.with_name("performance-sends.svg").read_text()
         self.assertEqual(["340", "170"], re.findall(r'width="(\d+)" height="18"', plot))
@@ -178,13 +178,13 @@ class Pages(unittest.TestCase):
         entries = report.evaluate([row("clients-log", False, None, floor=0, against=None)], samples([], [1], "clients-log"))
         pages.write(self.root, entries, {"machine": report.machine()})
         self.write("protected", [2], [1])
-        self.assertIn(f': `clients-log`; "{pages.HEADLINES["protected"]}".', self.manual.read_text())
+        self.assertIn(f': "title of clients-log (u)"; "{pages.HEADLINES["protected"]}".', self.manual.read_text())
 
     def test_the_manual_names_a_floor_that_could_not_be_judged(self):
         given = samples([1], [2], "pull")
         given[model.JAVA][0]["l"]["steady"] = False
         pages.write(self.root, report.evaluate([row("pull", True, 5)], given), {"machine": report.machine()})
-        self.assertIn("none. Undecided: `pull`.", self.manual.read_text())
+        self.assertIn('none. Undecided: "title of pull (u)".', self.manual.read_text())
 
     def test_a_page_without_markers_is_refused(self):
         for page in "", pages.BEGIN, pages.END + pages.BEGIN, (pages.BEGIN + pages.END) * 2:
