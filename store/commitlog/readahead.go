@@ -46,7 +46,7 @@ type window struct {
 	demand atomic.Uint64
 	// loaded is set while the window is in memory, as far as it was written at its load.
 	loaded  atomic.Bool
-	loading sync.Mutex // It is held while loaded is being set.
+	loading sync.Mutex // It is held while the window is loaded or released.
 	// passed is set if a reader has come near the end of the window since it was loaded.
 	passed atomic.Bool
 	// displaced is set from when the window had to make room before that, until a reader passes it.
@@ -300,16 +300,22 @@ func (l *Log) releaseWindows(added *loadedWindow) {
 	a.windows = slices.Delete(a.windows, 0, n)
 	a.mu.Unlock()
 	for _, w := range old {
-		state := w.of.windowOf(w.Offset)
-		state.loaded.Store(false)
-		if !state.passed.Load() && a.period.Load()-w.period <= windowLife {
-			state.displaced.Store(true)
-		} else if l.End()-w.Offset-int64(w.Size) > l.cfg.CacheBytes {
-			w.evict()
-		}
-		w.of.addLoads(-1)
-		l.unmapIfCold(w.of)
+		l.releaseWindow(w)
 	}
+}
+
+func (l *Log) releaseWindow(w loadedWindow) {
+	state := w.of.windowOf(w.Offset)
+	state.loading.Lock() // A load in between would lose its pages, and still count as resident.
+	state.loaded.Store(false)
+	if !state.passed.Load() && l.ahead.period.Load()-w.period <= windowLife {
+		state.displaced.Store(true)
+	} else if l.End()-w.Offset-int64(w.Size) > l.cfg.CacheBytes {
+		w.evict()
+	}
+	state.loading.Unlock()
+	w.of.addLoads(-1)
+	l.unmapIfCold(w.of)
 }
 
 // evict takes a window out of the page cache.

@@ -905,7 +905,7 @@ var lockers = map[string][]string{
 		"DontNeed", "FailWriteback",
 	},
 	"internal/base/vfs/pagecache_linux.go": {
-		"fetchHuge",
+		"loadHuge",
 	},
 	"internal/identity/record/conflicts.go": {
 		"Add", "Dismiss", "List",
@@ -1145,13 +1145,16 @@ var lockers = map[string][]string{
 		"AppendRaw",
 	},
 	"store/commitlog/readahead.go": {
-		"loadWindow", "releaseWindows", "unload",
+		"loadWindow", "releaseWindow", "releaseWindows",
 	},
 	"store/commitlog/recover.go": {
 		"take", "takeFrom",
 	},
 	"store/commitlog/repair.go": {
 		"Overwrite",
+	},
+	"store/commitlog/segment.go": {
+		"addLoads", "close", "mapIt", "unmap",
 	},
 	"store/commitlog/truncate.go": {
 		"Reset", "Reset.func", "eraseAll", "shrink",

@@ -23,7 +23,8 @@ func startWriteback(fd int) error { return unix.SyncFileRange(fd, 0, 0, unix.SYN
 // load is Load for b, which maps f from offset on.
 func load(f File, b []byte, offset int64, turn sync.Locker) error {
 	huge := loadHuge(b, turn)
-	rest, at := b[huge:], offset+int64(huge)
+	rest := b[huge:]
+	at := offset + int64(huge)
 	if turn != nil {
 		forMissing(rest, func(from, n int64) { Fetch(f, at+from, n) })
 	} else {

@@ -9,7 +9,8 @@
 //
 // Each batch of a group also costs frames, writes and syncs at all replicas. When that keeps the
 // processors busy, a crowd of producers takes longer to return than a sync lasts, and some are
-// always late. A group therefore gives most of a crowd a second, later deadline.
+// always late. A group therefore gives most of a crowd a second, later deadline. Its trials
+// delay a few in a hundred sends of a crowd that has its own pace, by up to two rounds.
 package groupcommit
 
 import "time"
@@ -56,9 +57,10 @@ type Backlog struct {
 func (p *Policy) Delay(now time.Duration, b Backlog) (deadline time.Duration) {
 	p.target = max(p.target, b.Waiters)
 	hasMost := p.extended > p.deadline && now >= p.deadline && 4*b.Waiters >= 3*p.target
+	isComplete := b.Waiters == p.target || hasMost
 	switch {
 	case b.Waiters == 0 || now < p.pausedUntil:
-	case !p.inFlight && (b.Waiters == p.target || hasMost):
+	case !p.inFlight && isComplete:
 		p.target = max(b.Waiters, p.target-1) // The missing producers may have left.
 		if p.delayed {
 			p.pause -= p.pause / 8

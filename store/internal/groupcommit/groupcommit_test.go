@@ -14,25 +14,38 @@ const (
 
 // model is a log with one flusher, in virtual time. A send is represented by its arrival time.
 type model struct {
-	policy *Policy // Nil writes at once.
+	policy *Policy       // Nil writes at once.
+	lag    time.Duration // The time from the end of a sync to its confirmation.
+	synced []syncedBatch
 
 	unwritten, written, syncing []time.Duration
 	syncEnd                     time.Duration
 	latencies                   []time.Duration
 }
 
+type syncedBatch struct {
+	sends []time.Duration
+	due   time.Duration
+}
+
 // advance moves the model to now and returns the number of sends that were confirmed.
 func (m *model) advance(now time.Duration) (confirmed int) {
 	if len(m.syncing) > 0 && now >= m.syncEnd {
-		for _, arrived := range m.syncing {
+		m.synced, m.syncing = append(m.synced, syncedBatch{m.syncing, now + m.lag}), nil
+	}
+	if len(m.synced) > 0 && now >= m.synced[0].due {
+		for _, arrived := range m.synced[0].sends {
 			m.latencies = append(m.latencies, now-arrived)
 		}
-		confirmed, m.syncing = len(m.syncing), nil
-		if m.policy != nil && len(m.written) == 0 {
+		confirmed, m.synced = len(m.synced[0].sends), m.synced[1:]
+		if m.policy != nil && len(m.written)+len(m.syncing)+len(m.synced) == 0 {
 			m.policy.Confirmed(now)
 		}
 	}
 	b := Backlog{int64(len(m.unwritten)), len(m.unwritten) + len(m.written) + len(m.syncing), syncTime}
+	for _, batch := range m.synced {
+		b.Waiters += len(batch.sends)
+	}
 	if len(m.unwritten) > 0 && (m.policy == nil || m.policy.Delay(now, b) == 0) {
 		m.written, m.unwritten = append(m.written, m.unwritten...), nil
 	}
@@ -55,8 +68,8 @@ func closedLoop(p *Policy, window int, gap time.Duration) *model {
 }
 
 // openLoop runs producers that send at random times, regardless of the replies.
-func openLoop(p *Policy, perSecond float64) *model {
-	m, rng := &model{policy: p}, rand.New(rand.NewPCG(1, 2))
+func openLoop(p *Policy, perSecond float64, lag time.Duration) *model {
+	m, rng := &model{policy: p, lag: lag}, rand.New(rand.NewPCG(1, 2))
 	for now := step; now < 20*time.Second; now += step {
 		if rng.Float64() < perSecond*step.Seconds() {
 			m.unwritten = append(m.unwritten, now)
@@ -94,7 +107,7 @@ func TestClosedLoopRate(t *testing.T) {
 
 func TestOpenLoopLatency(t *testing.T) {
 	for _, rate := range []float64{100, 1000, 5000, 50_000} {
-		with, without := openLoop(new(Policy), rate), openLoop(nil, rate)
+		with, without := openLoop(new(Policy), rate, 0), openLoop(nil, rate, 0)
 		if ratio := with.meanLatency() / without.meanLatency(); ratio > 1.02 {
 			t.Errorf("%v a second: %.3f times the mean latency", rate, ratio)
 		}
@@ -179,11 +192,20 @@ func TestGroupStopsWaitingForProducersThatHaveLeft(t *testing.T) {
 	}
 }
 
+func (m *model) p99() time.Duration {
+	slices.Sort(m.latencies)
+	return m.latencies[len(m.latencies)*99/100]
+}
+
 func TestOpenLoopLatencyOfAGroup(t *testing.T) {
-	for _, rate := range []float64{100, 1000, 5000, 50_000} {
-		with, without := openLoop(&Policy{Replicated: true}, rate), openLoop(nil, rate)
-		if ratio := with.meanLatency() / without.meanLatency(); ratio > 1.02 {
-			t.Errorf("%v a second: %.3f times the mean latency", rate, ratio)
+	for _, lag := range []time.Duration{syncTime, 2 * syncTime} {
+		for _, rate := range []float64{1000, 5000, 20_000} {
+			with, without := openLoop(&Policy{Replicated: true}, rate, lag), openLoop(nil, rate, lag)
+			round := syncTime + lag
+			if with.meanLatency() > 1.06*without.meanLatency() || with.p99() > without.p99()+2*round {
+				t.Errorf("%v a second with a lag of %v: a mean of %.4f s for %.4f, and a p99 of %v for %v",
+					rate, lag, with.meanLatency(), without.meanLatency(), with.p99(), without.p99())
+			}
 		}
 	}
 }

@@ -217,10 +217,12 @@ func (p *Planner) CommittedAfter(op *Op) (offset int64, ok bool) {
 	}
 	q := p.table.queues[op.Key]
 	switch {
-	case q == nil || q.cursor == NotStarted || op.Kind == Ack && len(q.held) == 0:
+	case q == nil || q.cursor == NotStarted:
 		return 0, false
 	case op.Kind == Take:
 		return op.To, op.Basis > p.table.fence
+	case len(q.held) == 0:
+		return 0, false
 	}
 	for i := range q.held {
 		if h := &q.held[i]; !h.processed() {
