@@ -46,7 +46,8 @@ class Sides(contextlib.ExitStack):
             directory = stack.enter_context(
                 tempfile.TemporaryDirectory(prefix=f"bench-{impl}-", dir=self.parent, ignore_cleanup_errors=True))
             count = (self.scenario.group or 1) if self.scenario.cloud else 0
-            disks = [stack.enter_context(cloud_disk.empty(Path(directory, f"broker{n}", "store"))) for n in range(count)]
+            stores = [Path(directory, f"broker{number}", "store") for number in range(count)]
+            disks = [stack.enter_context(cloud_disk.empty(store)) for store in stores]
             servers = stack.enter_context(_servers(impl, directory, self.scenario))
             for disk in disks:
                 disk.limit()

@@ -2,8 +2,10 @@
 
 // Command bareloop does the least that a broker must do for a send: it reads the requests, computes
 // their checksum, writes them to a file and syncs it, has its followers do the same, and replies. It
-// has no queues, no index and no recovery, so its rate is about the most that a broker can reach on a
-// machine. Its client is `castor bench send --bare`.
+// has no queues, no index and no recovery, so its rate shows what a machine allows. A broker can
+// exceed it by overlapping these steps, or by cheaper syncs.
+//
+// Its client is `castor bench send --bare`.
 package main
 
 import (
