@@ -138,11 +138,12 @@ func TestReportedLossMustShowInStatus(t *testing.T) {
 
 func TestExemptionsAreInTheManual(t *testing.T) {
 	page, pageErr := os.ReadFile("../../../docs/develop/guarantees.md")
+	upgrading, upgradingErr := os.ReadFile("../../../docs/operate/upgrading.md")
 	file, err := parser.ParseFile(token.NewFileSet(), "promise.go", nil, 0)
-	if pageErr != nil || err != nil {
-		t.Fatal(pageErr, err)
+	if pageErr != nil || upgradingErr != nil || err != nil {
+		t.Fatal(pageErr, upgradingErr, err)
 	}
-	manual, count := strings.Join(strings.Fields(string(page)), " "), 0
+	manual, count := strings.Join(strings.Fields(string(page)+string(upgrading)), " "), 0
 	for node := range ast.Preorder(file) {
 		spec, ok := node.(*ast.ValueSpec)
 		if !ok || fmt.Sprint(spec.Type) != "Exemption" {

@@ -35,7 +35,7 @@ var Promises = []Promise{
 }
 
 // Exemption is a reason for which a promise need not hold. Its value is the sentence of
-// docs/develop/guarantees.md that tells users so.
+// docs/develop/guarantees.md or docs/operate/upgrading.md that tells users so.
 type Exemption string
 
 // The exemptions. A test requires each constant of this file that has this type to be in the manual.
@@ -47,9 +47,9 @@ const (
 	KeptAside  Exemption = "Offsets, invisible times and acknowledgements of pops are not replicated " +
 		"while a broker serves consumers without enough replicas or without its master."
 	StaleRead Exemption = "A replica other than the current master can answer a query with an older value."
-	Forwarded Exemption = "A send that Castor repeats can be stored twice while the broker group has a replica of " +
-		"an earlier release."
-	ClockStep Exemption = "With fewer, or if most clocks jump, a wrong clock can shorten a delay or an invisible time."
+	Forwarded Exemption = "Until the upgrade is finished, a send that Castor repeats can still be stored twice."
+	ClockStep Exemption = "With fewer, or if most clocks jump, a wrong clock can shorten a delay, an invisible time " +
+		"or the retention."
 )
 
 // Excuse returns the exemption that covers a breach, or "". It runs while the history is locked.
