@@ -146,7 +146,8 @@ func TestDeliveriesFreeADiskThatIsFullOfDelayedMessages(t *testing.T) {
 
 func TestLeasedMessagesOutliveRetentionWithinTheirShare(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		small := startSmallBroker(t, clock.Real{}, 12, nil)
+		// By default they would all be kept, as the backlog of their consumer group.
+		small := startSmallBroker(t, clock.Real{}, 12, map[string]string{"cleanFileForciblyEnable": "true"})
 		b := popBroker{testBroker: small.testBroker}
 		b.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
 		b.fill(0, "acked extended expired")
