@@ -6,6 +6,11 @@ type Range struct {
 	Size   int
 }
 
+// isWithin reports whether a range lies between two offsets.
+func (r Range) isWithin(from, to int64) bool {
+	return r.Offset >= from && r.Size >= 0 && int64(r.Size) <= to-r.Offset
+}
+
 // AppendRanges appends as many of the first ranges as it can read at once, and returns their number.
 // It calls accept with the copy of each, and ends before one that is refused or cannot be read. Like
 // AppendRange, it may block for ranges that are not resident.
@@ -40,7 +45,7 @@ func (l *Log) pinResident(ranges []Range) (m *mapping, n int) {
 	}
 	end := min(s.end, l.End())
 	for _, r := range ranges {
-		if r.Offset < s.base || r.Size < 0 || int64(r.Size) > end-r.Offset || !l.isResident(s, r) {
+		if !r.isWithin(s.base, end) || !l.isResident(s, r) {
 			break
 		}
 		n++

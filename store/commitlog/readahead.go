@@ -104,7 +104,7 @@ func (l *Log) Resident(r Range) bool {
 		return true
 	}
 	s := l.segmentOf(r.Offset)
-	return s != nil && r.Size >= 0 && int64(r.Size) <= s.end-r.Offset && l.isResident(s, r)
+	return s != nil && r.isWithin(s.base, s.end) && l.isResident(s, r)
 }
 
 // isResident is Resident for a range that lies in s.

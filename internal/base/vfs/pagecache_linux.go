@@ -23,13 +23,11 @@ func startWriteback(fd int) error { return unix.SyncFileRange(fd, 0, 0, unix.SYN
 // load is Load for b, which maps f from offset on.
 func load(f File, b []byte, offset int64, turn sync.Locker) error {
 	huge := loadHuge(b, turn)
-	rest := b[huge:]
-	at := offset + int64(huge)
+	fetch := WillNeed
 	if turn != nil {
-		forMissing(rest, func(from, n int64) { Fetch(f, at+from, n) })
-	} else {
-		forMissing(rest, func(from, n int64) { WillNeed(f, at+from, n) })
+		fetch = Fetch
 	}
+	forMissing(b[huge:], func(from, n int64) { fetch(f, offset+int64(huge)+from, n) })
 	err := unix.Madvise(b, unix.MADV_POPULATE_READ)
 	if errors.Is(err, unix.EINVAL) { // Before Linux 5.14, the readers map the pages.
 		Fetch(f, offset, int64(len(b)))
