@@ -95,6 +95,19 @@ func (s *Store) sync() {
 	}
 }
 
+// afterSync runs on the flusher. If further records wait for a sync, it leaves the confirmed ones to a worker, because
+// the disk would otherwise be idle while their replies are written.
+func (s *Store) afterSync() {
+	syncFlush := s.live.Load().syncFlush
+	if syncFlush && s.Log.Appended() > s.Log.Flushed() && s.workers.requestAdvance() {
+		return
+	}
+	// With ASYNC_FLUSH there is something to do only if the appender's own Write has failed.
+	if syncFlush || s.tracked.Dead() != nil || s.Log.End() > s.Dispatched() {
+		s.Advance()
+	}
+}
+
 func (s *Store) replicate() {
 	if s.onAdvanced != nil {
 		s.onAdvanced()

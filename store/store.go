@@ -534,12 +534,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go("commit log prepare", s.Log.RunPrepare)
 	g.Go("commit log read-ahead", s.Log.RunReadAhead)
 	g.Go("commit log flush", func(ctx context.Context) error {
-		return s.Log.RunFlush(ctx, func() time.Duration { return s.live.Load().flushInterval }, func() {
-			// With ASYNC_FLUSH there is something to do only if the appender's own Write has failed.
-			if s.live.Load().syncFlush || s.tracked.Dead() != nil || s.Log.End() > s.Dispatched() {
-				s.Advance()
-			}
-		})
+		return s.Log.RunFlush(ctx, func() time.Duration { return s.live.Load().flushInterval }, s.afterSync)
 	})
 	g.Go("store housekeeping", func(ctx context.Context) error { return s.derived.Run(ctx, &s.stats.Dispatched) })
 	g.Go("retention", func(ctx context.Context) error { return s.retention.Run(ctx, s.cfg.Retention.Interval) })
