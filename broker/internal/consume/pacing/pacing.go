@@ -2,7 +2,7 @@
 // Lowering thread priority is not enough: it reaches neither the disk, nor the network, nor the receiver.
 //
 // How long a send should take depends on the disks and the replicas. The pacer therefore compares the mean time of
-// the latest sends with the lowest recent one. It halves the readers' rate while the difference is large, and
+// the latest sends with the lowest recent one. It lowers the readers' rate while the difference is large, and
 // otherwise raises it without a limit. Readers begin slowly, so that the lowest time is not one that they caused.
 package pacing
 
@@ -25,6 +25,9 @@ const (
 	firstRate, lowestRate, highestRate = 64 << 20, 8 << 20, 1 << 40
 	// increase multiplies the rate after each sample in which sends have not waited.
 	increase = 1.25
+	// decrease multiplies it after each other sample. One slow sync makes such a sample whatever the readers do, so it
+	// must not cost them much.
+	decrease = 0.7
 	// gain is how many times faster than the log grows a reader may always read.
 	gain = 3
 	// budgetGrowth is the growth of the log from which an operator's budget applies. It keeps occasional sends and
@@ -140,7 +143,7 @@ func (p *Pacer) sampleLocked(producers Producers, now time.Time) (active bool) {
 	case elapsed > idleAfter || now.Sub(p.sentAt) > memory: // A reader or the producers have just begun.
 		p.rate = firstRate
 	case sends > 0 && mean > slack+tolerance*p.usual.add(sends, mean, now):
-		p.rate = max(min(p.rate, float64(p.read)/elapsed.Seconds())/2, lowestRate)
+		p.rate = max(min(p.rate, float64(p.read)/elapsed.Seconds())*decrease, lowestRate)
 	default:
 		p.rate = min(p.rate*increase, highestRate)
 	}
