@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/state"
 )
 
 const (
@@ -176,4 +177,24 @@ func TestDelayedWritesOfARunningStore(t *testing.T) {
 	if s.Stats().DelayedWrites.Load() == 0 {
 		t.Error("no write was delayed")
 	}
+}
+
+func TestFlusherLeavesItsBatchToAWorkerOnlyIfRecordsWait(t *testing.T) {
+	s := openDelaying(t)
+	defer s.close()
+	s.send(delayWindow - 1)
+	noErrors(t, s.Log.Flush())
+	s.afterSync()
+	s.expect(delayWindow, nil)
+
+	s.send(delayWindow)
+	noErrors(t, s.Log.Flush())
+	noErrors(t, s.AppendChanges(nil, state.Append(nil), nil))
+	s.afterSync()
+	s.expect(0, nil)
+	if len(s.workers.advance) == 0 {
+		t.Fatal("no worker was asked to answer the batch")
+	}
+	s.Advance()
+	s.expect(delayWindow, nil)
 }

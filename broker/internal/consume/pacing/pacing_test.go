@@ -116,3 +116,19 @@ func TestSendsThatVaryByThemselvesDoNotStarveReaders(t *testing.T) {
 		t.Errorf("the reader gets %.0f MB/s of %.0f", rate/1e6, unpaced/1e6)
 	}
 }
+
+func TestOneSlowSyncLeavesReadersMostOfTheirRate(t *testing.T) {
+	var p Pacer
+	var producers Producers
+	now := time.Unix(1000, 0)
+	const read = 2 << 20
+	for _, mean := range []time.Duration{time.Millisecond, time.Millisecond, time.Millisecond, 10 * time.Millisecond} {
+		now = now.Add(sampleInterval)
+		producers.Sends += enoughSends
+		producers.Waited += enoughSends * mean
+		p.Pause(0, read, producers, now)
+	}
+	if kept := p.rate / (read / sampleInterval.Seconds()); kept < 0.6 || kept >= 1 {
+		t.Errorf("the readers keep %.2f of their rate", kept)
+	}
+}
