@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store/cold"
@@ -152,4 +155,24 @@ func TestStoreOpensAfterItsActivationWasLost(t *testing.T) {
 		t.Fatalf("the log starts at %d, with the catalog %+v", n.Log.Min(), n.catalog())
 	}
 	n.restartWithout()
+}
+
+func TestHangingBucketDelaysNoLookupOfALocalTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newColdMaster(t)
+		n.moveToCold()
+		n.restartWithout()
+		n.send("Late", 2)
+		n.bucket.Hang(objstoretest.Get)
+		var tools sync.WaitGroup
+		defer tools.Wait()
+		for range 8 {
+			tools.Go(func() { n.PacedTimeAt(n.Queues.Get("Early", 0), 1) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		if ms := n.PacedTimeAt(n.Queues.Get("Late", 0), 0); ms <= 0 || time.Since(began) > 0 {
+			t.Errorf("the local time is %d, and has taken %v", ms, time.Since(began))
+		}
+	})
 }

@@ -103,7 +103,7 @@ func (s *Store) cachedTime(f figure) (ms, estimate int64) {
 // PacedTimeAt is TimeAt for a tool that may ask for every queue in turn. It leaves room at the disk for the log.
 func (s *Store) PacedTimeAt(q *queue.Queue, offset int64) (ms int64) {
 	if first, _ := q.LogBounds(); q.IsView() || first < s.Log.Min() { // The message may be in another tier.
-		s.pacer.DoAwaited(func() { ms = s.TimeAt(q, offset) })
+		s.tierPacer.DoAwaited(func() { ms = s.TimeAt(q, offset) })
 		return ms
 	}
 	if ms = q.LastTime(offset); ms > 0 {

@@ -228,6 +228,7 @@ type Store struct {
 	java        takeover.Migration
 	recovery    recovery.Recovery
 	pacer       lookup.Pacer
+	tierPacer   lookup.Pacer // A bucket that hangs must not take the turns of the local disk.
 	figures     lookup.Cache[figure]
 
 	pauseForks func() (resume func()) // See SetForkPause.
