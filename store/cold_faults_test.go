@@ -163,6 +163,7 @@ func TestHangingBucketDelaysNoLookupOfALocalTime(t *testing.T) {
 		n.moveToCold()
 		n.restartWithout()
 		n.send("Late", 2)
+		n.send("Early", 2)
 		n.bucket.Hang(objstoretest.Get)
 		var tools sync.WaitGroup
 		defer tools.Wait()
@@ -170,9 +171,11 @@ func TestHangingBucketDelaysNoLookupOfALocalTime(t *testing.T) {
 			tools.Go(func() { n.PacedTimeAt(n.Queues.Get("Early", 0), 1) })
 		}
 		synctest.Wait()
-		began := time.Now()
-		if ms := n.PacedTimeAt(n.Queues.Get("Late", 0), 0); ms <= 0 || time.Since(began) > 0 {
-			t.Errorf("the local time is %d, and has taken %v", ms, time.Since(began))
+		for _, topic := range []string{"Late", "Early"} {
+			q, began := n.Queues.Get(topic, 0), time.Now()
+			if ms := n.PacedTimeAt(q, q.Max()-2); ms <= 0 || time.Since(began) > 0 {
+				t.Errorf("the local time in %s is %d, and has taken %v", topic, ms, time.Since(began))
+			}
 		}
 	})
 }

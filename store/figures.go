@@ -102,7 +102,7 @@ func (s *Store) cachedTime(f figure) (ms, estimate int64) {
 
 // PacedTimeAt is TimeAt for a tool that may ask for every queue in turn. It leaves room at the disk for the log.
 func (s *Store) PacedTimeAt(q *queue.Queue, offset int64) (ms int64) {
-	if first, _ := q.LogBounds(); q.IsView() || first < s.Log.Min() { // The message may be in another tier.
+	if !s.isInLog(q, offset) {
 		s.tierPacer.DoAwaited(func() { ms = s.TimeAt(q, offset) })
 		return ms
 	}
@@ -110,6 +110,20 @@ func (s *Store) PacedTimeAt(q *queue.Queue, offset int64) (ms int64) {
 		return ms
 	}
 	return s.figures.Await(figure{q, q.Life(), timeAtOffset, offset})
+}
+
+// isInLog reports whether a message is known to be in the local log. It may read its unit from the disk.
+func (s *Store) isInLog(q *queue.Queue, offset int64) bool {
+	if q.IsView() {
+		return false
+	}
+	if first, _ := q.LogBounds(); first >= s.Log.Min() {
+		return true
+	}
+	var u queue.Unit
+	var err error
+	s.pacer.DoAwaited(func() { u, err = q.At(offset) })
+	return err == nil && !u.Filler() && u.Phy >= s.Log.Min()
 }
 
 // KnownOffsetByPhy returns the first offset, from a given one on, whose message is not below a log offset.
