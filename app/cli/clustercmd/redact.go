@@ -92,7 +92,7 @@ func redact(text []byte) []byte {
 	for whole := range bytes.Lines(text) {
 		line := bytes.TrimSuffix(whole, []byte("\n"))
 		end := whole[len(line):]
-		lower := strings.ToLower(string(line))
+		lower := strings.ToLower(strings.ToUpper(string(line))) // The expressions fold case, also that of a long s.
 		hasCue := func(cue string) bool { return strings.Contains(lower, cue) }
 		for _, p := range secretPlaces {
 			if slices.ContainsFunc(p.cues, hasCue) {
