@@ -197,8 +197,8 @@ func TestOnlyLinesWithACueAreSearchedForSecrets(t *testing.T) {
 	harmless := strings.Repeat("\t\"topicName\":\"Orders\",\n", 1000)
 	got := string(redact([]byte(harmless + "a PassWord=X\n" + harmless)))
 	check.Equal(t, "the text", got, harmless+"a PassWord="+conf.Mask+"\n"+harmless)
-	check.Equal(t, "a long s", string(redact([]byte("\u017fecret=X"))), "\u017fecret="+conf.Mask)
 	check.Equal(t, "searches", searches, 1)
+	check.Equal(t, "a long s", string(redact([]byte("\u017fecret=X"))), "\u017fecret="+conf.Mask)
 }
 
 func testBundleToStandardOutput(t *testing.T, s *shell) {
