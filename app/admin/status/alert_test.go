@@ -499,6 +499,10 @@ func TestStatusListsTheLargestTopicsOfAFullDisk(t *testing.T) {
 	}
 	got := w.status(t).Groups[0].Replicas[0].LargestTopics
 	check.Equal(t, "the largest topics", fmt.Sprint(got), "[{f 30} {e 25} {d 20} {c 15} {b 10}]")
+
+	w.info["b1"][adminext.TopicBytesPrefix+"huge"] = "2500"
+	got = w.status(t).Groups[0].Replicas[0].LargestTopics
+	check.Equal(t, "those beside a huge one", fmt.Sprint(got), "[{huge 2500} {f 30} {e 25}]")
 }
 
 func TestRemediesNameTheirOwnOperands(t *testing.T) {

@@ -126,8 +126,12 @@ func isRefusal(err error) bool {
 // figure returns a number of the broker's status, or Unknown.
 func figure(n header.Opt[int64]) int64 { return max(n.Or(Unknown), Unknown) }
 
-// maxLargestTopics bounds ReplicaStatus.LargestTopics.
-const maxLargestTopics = 5
+const (
+	// maxLargestTopics bounds ReplicaStatus.LargestTopics.
+	maxLargestTopics = 5
+	// A topic that is more than negligibleTopic times smaller than the largest is not among them.
+	negligibleTopic = 100
+)
 
 func (b *brokerReport) largestTopics() (list []TopicSize) {
 	for topic := range b.TopicBytes {
@@ -136,6 +140,10 @@ func (b *brokerReport) largestTopics() (list []TopicSize) {
 	slices.SortFunc(list, func(a, b TopicSize) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Topic, b.Topic))
 	})
+	isNegligible := func(t TopicSize) bool { return t.Bytes < list[0].Bytes/negligibleTopic }
+	if i := slices.IndexFunc(list, isNegligible); i >= 0 {
+		list = list[:i]
+	}
 	return list[:min(len(list), maxLargestTopics)]
 }
 
