@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
 )
 
@@ -67,6 +68,23 @@ func TestManualLinks(t *testing.T) {
 		for _, m := range linkNamedAsFile.FindAllStringSubmatch(text, -1) {
 			if path.Base(m[1]) != path.Base(m[2]) {
 				t.Errorf("%s: a link named %s leads to another file", page, m[1])
+			}
+		}
+	}
+}
+
+// A release has the manual without the source, so scripts/release must name each other file that a page links to.
+func TestManualLinksToWhatIsReleased(t *testing.T) {
+	released := strings.Fields(string(check.Must(os.ReadFile(filepath.Join(root, "scripts/release")))))
+	released = append(released, "conf") // The packager adds it.
+	isReleased := func(file string) bool {
+		holds := func(name string) bool { return strings.HasPrefix(file+"/", name+"/") }
+		return path.Dir(file) == "." || slices.ContainsFunc(released, holds)
+	}
+	for page, text := range manual.Pages(t, root) {
+		for _, target := range links(page, text) {
+			if file, _, _ := strings.Cut(target, "#"); isReleased(page) && !isReleased(file) {
+				t.Errorf("%s links to %s, which no release has", page, file)
 			}
 		}
 	}
