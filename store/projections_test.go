@@ -190,6 +190,9 @@ type slowReplay struct {
 	next int64
 }
 
+// Level is that of a new store, which would not replay its log for a projection of a higher level.
+func (*slowReplay) Level() format.Level { return format.Oldest }
+
 func (p *slowReplay) Apply(at int64, v *message.View) error {
 	if at < p.next {
 		return errors.New("applied twice")
@@ -211,6 +214,7 @@ func TestLongReplayDoesNotWaitForARepair(t *testing.T) {
 	p := &slowReplay{unrepaired{projection.InMemory("list", &offsetList{})}, clock.NewManual(time.Now()), 0}
 	cfg.Projections = []projection.Projection{p}
 	check.NoError(t, check.Must(Open(cfg, vfs.Unsynced{}, p.clk, zap.NewNop())).abandon())
+	check.Equal(t, "the replay has passed its first step", p.next > rebuildStep, true)
 }
 
 func TestSubscribersAccumulate(t *testing.T) {

@@ -43,6 +43,7 @@ func scenarios() map[string]scenario {
 		"OldSnapshotIsNotElected": {
 			with(func(t *topology) { t.syncFlush = true }), (*sim).returnSnapshotFirst,
 		},
+		"OldBackupIsNotElected": {synced, (*sim).returnBackupFirst},
 		"RebuiltHostFoundsNoGroup": {
 			with(func(t *topology) { t.replicas, t.sharedHosts = 2, true }), (*sim).rebuildHost,
 		},
@@ -188,6 +189,22 @@ func (s *sim) returnEmptiedFirst() {
 func (s *sim) returnSnapshotFirst() {
 	b := s.followers()[0]
 	s.takeSnapshot(b)
+	s.returnOutdatedFirst(b)
+}
+
+// returnBackupFirst copies the disk of a stopped replica. Unlike a snapshot, that shows no sign of a power loss.
+func (s *sim) returnBackupFirst() {
+	b := s.followers()[0]
+	s.terminate(b)
+	time.Sleep(5 * time.Second)
+	s.takeSnapshot(b)
+	s.release(b)
+	s.require(s.await(recoveryTime, s.allServing), "the replica is in sync again")
+	s.returnOutdatedFirst(b)
+}
+
+// returnOutdatedFirst ends all servers, and starts one replica from its snapshot before the others.
+func (s *sim) returnOutdatedFirst(b *server) {
 	time.Sleep(3 * time.Second)
 	s.kill(slices.Concat(s.quorum, s.brokers)...)
 	s.restoreSnapshot(b)
