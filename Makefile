@@ -237,6 +237,7 @@ soak: checked ## every kind of message on small disks under faults, for SOAK=1h;
 
 upgrade-test: build ## check the record of the latest release, and upgrade a cluster of each release; needs the git history, promtool and helm
 	tests/cluster/contract/run.py
+	while read -r _ commit; do scripts/released "$$commit" castor || exit; done <scripts/releases
 	go test -count=1 -v -timeout 9m ./tests/cluster/upgrade
 
 upgrade-short: build ## the same record, and the rolling upgrade from the latest release
