@@ -31,10 +31,7 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 	if err != nil {
 		return err
 	}
-	isExcluded := slices.ContainsFunc(v.Quorums, func(q status.QuorumStatus) bool {
-		return slices.ContainsFunc(q.Excluded, func(addr string) bool { return isOn(addr, old) })
-	})
-	if err := v.checkKnown(old); err != nil && !isExcluded { // A revival has removed its replicas already.
+	if err := v.checkKnown(old); err != nil && !v.isExcluded(old) { // A revival has removed its replicas already.
 		return err
 	}
 	if v, err = t.awaitCopy(ctx, v, old, next); err != nil {
@@ -142,9 +139,19 @@ func (v view) checkRemovable(old, next string) error {
 	return cmp.Or(checkCaughtUp(v.groupsOn(old), next), v.checkUnlisted(old))
 }
 
+// isExcluded reports whether a revival has left the controller of a host out of its quorum.
+func (v view) isExcluded(host string) bool {
+	return slices.ContainsFunc(v.Quorums, func(q status.QuorumStatus) bool {
+		return slices.ContainsFunc(q.Excluded, func(addr string) bool { return isOn(addr, host) })
+	})
+}
+
 // checkUnlisted fails while the running broker of a host names a controller on the old one. The host changes the
 // broker's name servers together with its controllers.
 func (v view) checkUnlisted(old string) error {
+	if v.isExcluded(old) { // The hosts list it until the quorum is whole, which may take further replacements.
+		return nil
+	}
 	isOld := func(addr string) bool { return isOn(addr, old) }
 	for _, g := range v.Groups {
 		for _, r := range g.Replicas {

@@ -22,3 +22,15 @@ func TestAReplacementWaitsUntilNoHostListsTheOldOne(t *testing.T) {
 		check.Equal(t, c.path+" "+c.controllers, v.checkRemovable("a", "d") != nil, c.waits)
 	}
 }
+
+func TestTheFirstReplacementAfterARevivalDoesNotWaitForTheLists(t *testing.T) {
+	r := status.ReplicaStatus{Addr: "d:10911"}
+	r.State.Config = map[string]string{
+		"brokerConfigPath": "/data/parts/broker.conf", "controllerAddr": "a:9878;b:9878;c:9878;d:9878",
+	}
+	v := view{&status.Status{
+		Quorums: []status.QuorumStatus{{Leader: "c:9878", Excluded: []string{"a:9878", "b:9878"}}},
+		Groups:  []status.GroupStatus{{Replicas: []status.ReplicaStatus{r}}},
+	}}
+	check.NoError(t, v.checkRemovable("a", "d"))
+}
