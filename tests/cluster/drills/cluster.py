@@ -131,6 +131,8 @@ class Site(Recommended):
         parts = re.split(r"\n(?! {12})", self.await_status(pattern, seconds))
         if any(name.startswith("Castor") for name in self.unseen()):  # Only the JSON has the names of effects.
             self.seen += execute("castor", "status", "-json", "-no-probes", env=self.tool_env).stdout
+        # The verdict may name an alert, but it is no part of that finding.
+        parts = [part for part in parts if f"next: mend {words or self.findings[0]} as told above" not in part]
         return Finding(self, "\n".join(part for part in parts if re.search(pattern, part)))
 
     def unseen(self) -> list[str]:

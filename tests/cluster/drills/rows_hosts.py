@@ -61,8 +61,7 @@ def a_proxy_is_lost(site: Site) -> None:
     finding.run("castor admin forgetProxy")
 
 
-@drill("no name server responds", "CastorUncleanElection")
-def all_hosts_lose_power(site: Site) -> None:
+def cut_the_power_of_all(site: Site) -> None:
     for host in site.hosts.values():
         host.signal_all(signal.SIGSTOP)
     for host in site.hosts.values():
@@ -71,9 +70,19 @@ def all_hosts_lose_power(site: Site) -> None:
     output("mount", "--bind", site.directory / "boot", Path("/proc/sys/kernel/random/boot_id"))
     site.finding()
     site.finding("CastorProcessDown").says("Start the host")
-    last = max(site.shop.acknowledged)
     for host in site.hosts.values():
         host.launch()
+
+
+@drill("no name server responds")
+def all_hosts_lose_power(site: Site) -> None:
+    cut_the_power_of_all(site)
+
+
+@drill("no name server responds", "CastorUncleanElection", keys={"flushDiskType": "ASYNC_FLUSH"})
+def hosts_without_syncs_lose_power(site: Site) -> None:
+    last = max(site.shop.acknowledged)
+    cut_the_power_of_all(site)
     finding = site.finding("CastorUncleanElection")
     site.shop.works()
     check("Orders" in finding.run("castor find", KEY=f"order-{last}"), "the last order was not found")

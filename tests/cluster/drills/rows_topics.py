@@ -80,7 +80,7 @@ def kept_messages_have_no_reader(site: Site) -> None:
     release(site, "castor ")
 
 
-@drill("CastorBacklogFillsDisk", "CastorDiskAlmostFull", prepare=small_disks)
+@drill("CastorBacklogFillsDisk", prepare=small_disks)
 def a_backlog_outgrows_the_disk(site: Site) -> None:
     define(site)
     has_run(site)
