@@ -500,6 +500,25 @@ func TestTooMuchToCompare(t *testing.T) {
 	}
 }
 
+// Of a master that has once lost power, only the records from before that may have holes.
+func TestFormerMasterKeepsItsStoreLongAfterAPowerLoss(t *testing.T) {
+	t.Parallel()
+	f, other, m := unsynced(t)
+	other.put("T", 40)
+	f.inSync(other, m)
+	other.end()
+	m.losePower()
+	f.start(2)
+	m = f.elect(2)
+	other = f.start(1)
+	for i := range maxTail/60000 + 2 {
+		m.append("T", i, 60000)
+	}
+	f.inSync(m, other)
+	hello := check.Must(m.node.hello(m.node.Status().Role))
+	check.Equal(t, "it would ask its successor for a copy", hello.Fetch, false)
+}
+
 // TestHolesOfTheMaster: it was elected again although it had lost its power and a replica had not. The replica takes what the master has, but not before
 // the controllers know that nobody may rely on it.
 func TestHolesOfTheMaster(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/message"
 )
 
 // errDisown means that the controllers still rely on log bytes that must be dropped.
@@ -76,6 +77,32 @@ func (n *Node) suspectBytes() int64 {
 	log := n.store.Log
 	sound, _ := n.store.Sound()
 	return max(0, log.End()-max(sound, log.Min()))
+}
+
+var errUnsealed = errors.New("no checksum covers the whole record")
+
+// acquitTail ends the suspicion of a power loss if each suspect record has a seal, which the start has verified. A
+// follower ends it by comparing its log with the master's. A master compares nothing, so all that it appends would
+// count as suspect, and it would replace its store when it follows again.
+func (n *Node) acquitTail() {
+	suspect := n.suspectBytes()
+	if _, dubious := n.store.Sound(); !dubious || suspect > maxTail {
+		return
+	}
+	end := n.store.Log.End()
+	reached, err := n.store.Log.Scan(end-suspect, end, func(_ int64, v *message.View) error {
+		if !v.Sealed() {
+			return errUnsealed
+		}
+		return nil
+	})
+	if err != nil || reached != end {
+		return
+	}
+	if err := n.store.SetSound(); err != nil {
+		n.log.Warn("the store's checkpoint cannot be written; this replica may later copy another master's store",
+			zap.Error(err))
+	}
 }
 
 // FollowsLoss reports whether a loss was accepted, or a site revived, since an epoch.

@@ -147,6 +147,7 @@ func (n *Node) mustDecline(epoch int32) bool {
 // becomeMaster begins a master epoch at the end of the local log.
 func (n *Node) becomeMaster(r Role, wasMaster bool) error {
 	n.stepDown(r.masterless(), wasMaster)
+	n.acquitTail()
 	end := n.store.Log.End()
 	n.mu.Lock()
 	epochs := n.epochs.Begin(r.Epoch, end)
