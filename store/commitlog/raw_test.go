@@ -466,6 +466,16 @@ func TestTruncateAmongOthers(t *testing.T) {
 	sameFiles(t, mfs, fs, 0, int(l.End()/testSegment))
 }
 
+func TestResetNeedsNoRoomBesideTheOldLog(t *testing.T) {
+	l, fs := newLog(t, TakesOwn)
+	fill(t, l, 300, nil)
+	l.SetMode(TakesRaw, nil)
+	fs.SetFree(0)
+	if err := l.Reset(0); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestResetStartsOver(t *testing.T) {
 	master, _ := newLog(t, TakesOwn)
 	rng := rand.New(rand.NewPCG(6, 6))

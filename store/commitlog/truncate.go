@@ -80,6 +80,7 @@ func (l *Log) Reset(base int64) error {
 		if err := l.eraseAll(l.all()); err != nil {
 			return err
 		}
+		l.CloseDeleted() // The new segment may need their room.
 		s, err := l.createSegment(base)
 		if err != nil {
 			return err

@@ -103,8 +103,6 @@ func (r *Recovery) wipe(base int64) error {
 	if err := r.Projections.Reset(base); err != nil {
 		return err
 	}
-	// The next state.db is written beside the old one, and may need the room of the old segments.
-	defer r.Log.CloseDeleted()
 	return r.Log.Reset(base)
 }
 
