@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -155,6 +156,54 @@ func TestAnotherProgramsFileDeletesOnlyConsumedMessages(t *testing.T) {
 				b.mem.SetFree(b.usedBytes() / 1000)
 				time.Sleep(time.Minute)
 				check.Equal(t, "the first message with "+mode, 100-int64(len(b.readable("T"))), wantFirst)
+			})
+		})
+	}
+}
+
+func TestAnotherProgramsFileIsNotBlamedOnUnreadMessages(t *testing.T) {
+	for _, tt := range []struct {
+		name             string
+		isKept           bool
+		messages, others int64 // The other program's file takes this many of the disk's 60 segments.
+	}{
+		{"a backlog within one segment", false, 14, 53},
+		{"a backlog on a disk that is full without the log", false, 40, 54},
+		{"kept messages on such a disk", true, 14, 55},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startOwing(t, nil)
+				if tt.isKept {
+					b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
+				}
+				for range tt.messages {
+					b.client.send("T", 0, bulk)
+				}
+				other := check.Must(b.mem.Create("/other"))
+				check.NoError(t, other.Allocate(0, tt.others*smallSegment))
+				time.Sleep(time.Minute)
+				refusal := fmt.Sprint(b.sendSlowly("T"))
+				check.Equal(t, refusal, strings.Contains(refusal, "disk full"), true)
+				alerts := b.client.conditions()
+				check.Equal(t, alerts, strings.Contains(alerts, "BacklogFills") || strings.Contains(alerts, "KeptShare"), false)
+			})
+		})
+	}
+}
+
+func TestRefusalForUnreadMessagesLogsTheProducer(t *testing.T) {
+	for _, isKept := range []bool{false, true} {
+		t.Run(fmt.Sprint("kept=", isKept), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startOwing(t, nil)
+				if isKept {
+					b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
+				}
+				for b.sendSlowly("T") == nil {
+				}
+				line := b.logs.FilterMessageSnippet("share of a limit").All()[0].ContextMap()
+				check.Equal(t, fmt.Sprint(line), limits.ParseOwner(fmt.Sprint(line["owner"])).Addr.IsValid(), true)
 			})
 		})
 	}

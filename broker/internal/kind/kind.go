@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind/waiting"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
@@ -111,6 +112,8 @@ type Send struct {
 	Body    []byte
 	// User has sent it, and is empty without access control.
 	User string
+	// Owner is to whom the send is accounted.
+	Owner limits.Owner
 	// Props may be replaced, but not changed in place.
 	Props message.Props
 	// MayBlock is false on a connection's reader. Admit returns brokerapi.ErrWouldBlock to be called

@@ -163,7 +163,7 @@ func (s *Service) askKinds(
 	m := &p.asked
 	*m = kind.Send{
 		Topic: topic, QueueID: p.result.QueueID, Body: content, User: call.User, Props: props.text,
-		MayBlock: call.MayBlock,
+		Owner: call.Owner(), MayBlock: call.MayBlock,
 	}
 	for _, admit := range s.deps.Admits {
 		m.DivertTo = ""

@@ -8,7 +8,8 @@
 //  1. The master grants the log below the oldest message that is owed.
 //  2. If that is too little, it copies the owed messages of the oldest segment to the end of the log
 //     (package waiting), and grants that segment too. It does so again for a copy, until its message expires.
-//  3. When the backlogs take two thirds of the capacity, it refuses sends to the topics with the large ones.
+//  3. When the backlogs take two thirds of the capacity, and more than two segments, it refuses sends to the
+//     topics with the large ones.
 //  4. From three quarters on it makes no copies, so the disk fills and the store refuses all sends.
 //
 // Only a bounded number of LMQs and lite topics get copies. The others hold the log from their oldest owed message

@@ -8,7 +8,7 @@ import (
 	"github.com/castor-mq/castor/store/projection/pins"
 )
 
-// Report describes the backlogs. It is zero while they are not measured.
+// Report describes the backlogs. It is zero while they are not measured, or the log has no capacity.
 type Report struct {
 	// Fullness is their size, as a part of that at which a lack of space gets sends refused.
 	Fullness float64
@@ -47,15 +47,20 @@ func byTopic(queues []size) (topics []size) {
 	return topics
 }
 
+// leastSegments is the smallest limit of the backlogs. Retention deletes whole segments and never the newest, so
+// giving up a smaller backlog may free nothing.
+const leastSegments = 2
+
 // judge decides which topics take no sends. The limit lies below the size at which copies stop, so the
-// other topics go on. pinned is the size of all else that needs copies.
-func judge(queues []size, pinned, capacity int64, isShort bool) Report {
+// other topics go on. pinned is the size of all else that needs copies. A disk without capacity is full
+// even without the log, so no backlog is to blame for that.
+func judge(queues []size, pinned, capacity, segmentSize int64, isShort bool) Report {
 	topics := byTopic(queues)
-	if len(topics) == 0 {
+	if len(topics) == 0 || capacity == 0 {
 		return Report{}
 	}
 	total := totalOf(topics)
-	limit := max(min(capacity/3*2, capacity/4*3-pinned), capacity/12, 1)
+	limit := max(min(capacity/3*2, capacity/4*3-pinned), capacity/12, leastSegments*segmentSize)
 	r := Report{Fullness: float64(total) / float64(limit), Topic: topics[0].topic, Group: topics[0].group}
 	if !isShort || total <= limit {
 		return r

@@ -20,7 +20,23 @@ func TestOnlyLargeBacklogsOfAShortDiskAreRefused(t *testing.T) {
 		{0, 600, true, "{2 A dead map[A:dead B:b]}"},
 		{500, 1200, true, "{2 A dead map[A:dead B:b]}"},
 	} {
-		check.Equal(t, fmt.Sprint(tt), fmt.Sprint(judge(queues, tt.pinned, tt.capacity, tt.isShort)), tt.want)
+		check.Equal(t, fmt.Sprint(tt), fmt.Sprint(judge(queues, tt.pinned, tt.capacity, 10, tt.isShort)), tt.want)
+	}
+}
+
+func TestBacklogIsBlamedOnlyIfGivingItUpMakesRoom(t *testing.T) {
+	const segment = 100
+	for _, tt := range []struct {
+		bytes, pinned, capacity int64
+		want                    string
+	}{
+		{50, 0, 30, "{0.25 A g map[]}"},
+		{50, 900, 1200, "{0.25 A g map[]}"},
+		{400, 0, 30, "{2 A g map[A:g]}"},
+		{400, 0, 0, "{0   map[]}"},
+	} {
+		r := judge([]size{{"A", "g", tt.bytes}}, tt.pinned, tt.capacity, segment, true)
+		check.Equal(t, fmt.Sprint(tt), fmt.Sprint(r), tt.want)
 	}
 }
 

@@ -86,7 +86,7 @@ func (s *Service) Admit(m *kind.Send) error {
 	if name != topic {
 		remedy = cmdline.Build("castor admin resetOffsetByTime -g %s -c %s -t %s -s now", group, topic, name)
 	}
-	s.Refusals.Add(limits.Kept, limits.Owner{})
+	s.Refusals.Add(limits.Kept, m.Owner)
 	return code.New(code.ServiceNotAvailable, "%sthe messages of %s that %s has not consumed fill the disk; "+
 		"start that consumer group, or give them up with %v", rocketmq.QuotaMarker, name, group, remedy)
 }
@@ -154,14 +154,14 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 		sizes = append(sizes, size{rest.topic, rest.group, m.CommitLog.End() - rest.oldest})
 	}
 	pinned := m.OtherPins()
-	m.report.Store(new(judge(sizes, pinned, capacity, m.Pins.IsShort())))
+	segmentSize := m.CommitLog.SegmentSize()
+	m.report.Store(new(judge(sizes, pinned, capacity, segmentSize, m.Pins.IsShort())))
 	if spare >= limit {
 		return interval, nil
 	}
 	if m.Store.Forked() { // No copy would be confirmed.
 		return waitingInterval, nil
 	}
-	segmentSize := m.CommitLog.SegmentSize()
 	for spare < limit && isWorthCopying(rooms, spare, m.CommitLog.End(), segmentSize, totalOf(sizes)+pinned) {
 		before := spare
 		if err := m.Copies.CopyUnread(ctx, m.term, copyable(list), spare+segmentSize); err != nil {

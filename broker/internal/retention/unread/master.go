@@ -74,6 +74,15 @@ func (s *Service) accountOf(topic string) *account {
 	return s.accounts[topic]
 }
 
+// fullnessOf returns the fullness of a topic that keeps own of total bytes. It is 0 on a disk that other files fill,
+// where the store refuses the sends.
+func (s *Service) fullnessOf(total, own int64) float64 {
+	if s.lacksCapacity.Load() {
+		return 0
+	}
+	return fullness(s.share.Load(), s.equalPart.Load(), total, own)
+}
+
 // Admit implements kind.Service.Admit.
 func (s *Service) Admit(m *kind.Send) error {
 	if !schema.KeepsUnread(m.Topic.Attributes) {
@@ -84,12 +93,12 @@ func (s *Service) Admit(m *kind.Send) error {
 		return err
 	}
 	a := s.accountOf(m.Topic.TopicName)
-	full := fullness(s.share.Load(), s.equalPart.Load(), s.total.Load()+size, a.bytes.Load()+size)
+	full := s.fullnessOf(s.total.Load()+size, a.bytes.Load()+size)
 	if full > 0.5 { // The estimate still counts the messages that were consumed.
 		s.stale.Send()
 	}
 	if full > 1 {
-		s.Refusals.Add(limits.Kept, limits.Owner{})
+		s.Refusals.Add(limits.Kept, m.Owner)
 		return code.New(code.ServiceNotAvailable, "%sunread messages fill their share of the disk: %s",
 			rocketmq.QuotaMarker, a.report.Load().Cause(m.Topic.TopicName))
 	}
@@ -190,7 +199,7 @@ func (s *Service) Reports() map[string]usage.Kept {
 			continue
 		}
 		report := *a.report.Load()
-		report.Fullness = fullness(s.share.Load(), s.equalPart.Load(), s.total.Load(), a.bytes.Load())
+		report.Fullness = s.fullnessOf(s.total.Load(), a.bytes.Load())
 		reports[topic] = report
 	}
 	return reports

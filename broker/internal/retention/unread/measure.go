@@ -118,7 +118,9 @@ func limit(all []*measured, capacity, otherPins int64) {
 }
 
 func (s *Service) updateShare() {
-	s.share.Store(share(s.Pins.Capacity(), s.OtherPins()))
+	capacity := s.Pins.Capacity()
+	s.lacksCapacity.Store(capacity == 0)
+	s.share.Store(share(capacity, s.OtherPins()))
 	s.equalPart.Store(max(s.share.Load()/int64(max(len(s.keptTopics()), 1)), 1))
 }
 

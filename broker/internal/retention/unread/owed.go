@@ -94,6 +94,8 @@ type Service struct {
 	// equalPart is the share, divided among the kept topics. A topic within it is never refused, so
 	// one topic that fills the share does not stop the others.
 	equalPart atomic.Int64
+	// lacksCapacity means that the disk is full even without the log, so that giving messages up would not help.
+	lacksCapacity atomic.Bool
 }
 
 // New returns a service that the caller must register with the journal.
