@@ -99,15 +99,12 @@ def _read(repository: Path) -> Cells:
 
 
 def _missed_floors(cells: Cells) -> str:
-    """Names the rows of both pages whose floors do not hold, or may not."""
-
-    def named(*results: str) -> str:
-        return "; ".join(f'"{HEADLINES.get(name, line[0])}"' for name, line in cells.items()
-                         if line[RESULT_CELL] in results)
-
-    missed, unknown = named(report.FLOOR_MISSED), named(report.UNDECIDED, report.UNSTEADY)
-    sentence = f"Missed floors, here and in the [further rows](../../{RESULTS}): {missed or 'none'}."
-    return f"{sentence} Undecided: {unknown}." if unknown else sentence
+    """Counts the floors of both pages that do not hold, or may not. The tables mark their rows."""
+    missed = [name for name, line in cells.items() if line[RESULT_CELL] == report.FLOOR_MISSED]
+    here = sum(name in HEADLINES for name in missed)
+    unknown = sum(line[RESULT_CELL] in (report.UNDECIDED, report.UNSTEADY) for line in cells.values())
+    sentence = f"Castor misses {here} of these floors, and {len(missed) - here} in the [further rows](../../{RESULTS})."
+    return f"{sentence} The measurements could not decide {unknown} more." if unknown else sentence
 
 
 def _table(page: Path) -> Cells:

@@ -172,19 +172,20 @@ class Pages(unittest.TestCase):
         self.assertIn("| 2,340 | Apache 5.5.1 | 1,000 | 2.34× | 1× | 5× | aim missed |", self.manual.read_text())
         self.assertNotIn("protected", self.results.read_text())
 
-    def test_the_manual_names_the_missed_floors_of_both_pages(self):
+    def test_the_manual_counts_the_missed_floors_of_both_pages(self):
         self.write("protected")
-        self.assertIn("): none.", self.manual.read_text())
+        self.assertIn("misses 0 of these floors, and 0 in", self.manual.read_text())
         entries = report.evaluate([row("clients-log", False, None, floor=0, against=None)], samples([], [1], "clients-log"))
         pages.write(self.root, entries, {"machine": report.machine()})
         self.write("protected", [2], [1])
-        self.assertIn(f': "title of clients-log (u)"; "{pages.HEADLINES["protected"]}".', self.manual.read_text())
+        self.assertIn("misses 1 of these floors, and 1 in", self.manual.read_text())
+        self.assertNotIn("clients-log", self.manual.read_text())
 
-    def test_the_manual_names_a_floor_that_could_not_be_judged(self):
+    def test_the_manual_counts_a_floor_that_could_not_be_judged(self):
         given = samples([1], [2], "pull")
         given[model.JAVA][0]["l"]["steady"] = False
         pages.write(self.root, report.evaluate([row("pull", True, 5)], given), {"machine": report.machine()})
-        self.assertIn('none. Undecided: "title of pull (u)".', self.manual.read_text())
+        self.assertIn("could not decide 1 more.", self.manual.read_text())
 
     def test_a_page_without_markers_is_refused(self):
         for page in "", pages.BEGIN, pages.END + pages.BEGIN, (pages.BEGIN + pages.END) * 2:
