@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/textfile"
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // The files of the cluster's folder. Each host gets a copy of the first six.
@@ -483,19 +484,44 @@ func (c *clusterFiles) write() error {
 	return writeFiles(c.options.dir, files{settingsFile: c.shared[settingsFile]})
 }
 
+// writeFiles returns when the files and their folder are on the disk, because they may be the only copy of secrets.
 func writeFiles(dir string, all files) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := makeFolder(dir); err != nil {
 		return err
 	}
 	for name, text := range all {
 		path := filepath.Join(dir, name)
 		err := host.WritePrivate(path, text)
 		if err == nil && name == installFile {
-			err = os.Chmod(path, 0o700) //nolint:gosec // It is a script.
+			err = makeExecutable(path)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// makeFolder creates a private folder and its parents, and syncs the name of each new one.
+func makeFolder(dir string) error {
+	var parents []string
+	for path := filepath.Clean(dir); path != filepath.Dir(path); path = filepath.Dir(path) {
+		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		parents = append(parents, filepath.Dir(path))
+	}
+	err := os.MkdirAll(dir, 0o700)
+	for _, parent := range parents {
+		err = cmp.Or(err, vfs.OS{}.SyncDir(parent))
+	}
+	return err
+}
+
+func makeExecutable(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Chmod(0o700), file.Sync(), file.Close())
 }

@@ -10,15 +10,79 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
-func TestInstallSaysWhatItDid(t *testing.T) {
+// rootlessInstall returns the script of the host a, with a folder in place of /etc, and functions in place of the
+// commands that need root. The script lists its syncs, renames and changes of units in the file "steps" there.
+func (f folder) rootlessInstall(etc string) string {
+	for _, dir := range []string{"castor", "keepalived", "systemd/system"} {
+		check.NoError(f.T, os.MkdirAll(filepath.Join(etc, dir), 0o700))
+	}
+	const standIns = `id() { echo 0; }; getent() { :; }; castor() { :; }; keepalived() { :; }; curl() { :; }
+ip() { echo "10.0.0.0/24 dev eth0"; }
+step() { echo "$*" >>/etc/steps; }
+install() { if [ $1 = -d ]; then mkdir "$8"; else shift 4; command install "$@"; fi; }
+sync() { step sync "$@"; [ -e "${2:-$1}" ]; }
+mv() { step mv "$2" "$3"; command mv "$@"; }
+systemctl() { step systemctl "$@"; [ $1 != show ] || echo "${STATUS:-}"; }
+timeout() { step start; return ${RESULT:-0}; }
+`
+	return strings.ReplaceAll(standIns+f.read("a/install"), "/etc/", etc+"/")
+}
+
+func TestInstallSurvivesAPowerCutAtAnyStep(t *testing.T) {
 	f, etc := newFolder(t), t.TempDir()
+	f.init("a b c -set floatingIP=10.0.0.9 -set dataDir=" + filepath.Join(t.TempDir(), "data"))
+	script := f.rootlessInstall(etc)
+	run := func(args ...string) (steps string) {
+		check.NoError(t, os.WriteFile(filepath.Join(etc, "steps"), nil, 0o600))
+		cmd := exec.Command("sh", append([]string{"-c", script, filepath.Join(f.dir, "a/install")}, args...)...)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return strings.ReplaceAll(string(check.Must(os.ReadFile(filepath.Join(etc, "steps")))), etc+"/", "")
+	}
+	inOrder := func(steps string, want ...string) {
+		t.Helper()
+		rest, found := steps, false
+		for _, step := range want {
+			if _, rest, found = strings.Cut(rest, step+"\n"); !found {
+				t.Fatalf("the steps lack %q of %q:\n%s", step, want, steps)
+			}
+		}
+	}
+	replaces := func(steps, path string, later ...string) {
+		t.Helper()
+		temp := path + ".installing"
+		inOrder(steps, append([]string{"sync " + temp, "mv " + temp + " " + path, "sync " + filepath.Dir(path)},
+			later...)...)
+	}
+	const settings, enable = "castor/castor.conf", "systemctl enable castor keepalived"
+	check.NoError(t, os.WriteFile(filepath.Join(etc, settings), []byte("hosts=\n"), 0o600))
+	steps := run()
+	for _, name := range []string{certFile, keyFile, authorityFile, secretFile, adminFile, innerFile, authKeyFile} {
+		replaces(steps, "castor/"+name, "mv "+settings+".installing "+settings)
+		check.Equal(t, name, string(check.Must(os.ReadFile(filepath.Join(etc, "castor", name)))), f.read("a/"+name))
+	}
+	replaces(steps, settings+".old", "mv "+settings+".installing "+settings)
+	replaces(steps, settings, enable, "sync -f systemd/system", "start")
+	replaces(steps, "keepalived/castor.conf", "sync keepalived/keepalived.conf", enable)
+	replaces(steps, "systemd/system/castor.service.d/address.conf", enable)
+
+	steps = run("certificate")
+	replaces(steps, "castor/"+certFile)
+	replaces(steps, "castor/"+keyFile)
+
+	check.NoError(t, os.Truncate(filepath.Join(etc, settings), 0))
+	run()
+	kept := check.Must(os.ReadFile(filepath.Join(etc, settings+".old")))
+	check.Equal(t, "the former file after the repair of an empty one", string(kept), "hosts=\n")
+}
+
+func TestInstallSaysWhatItDid(t *testing.T) {
+	f, root := newFolder(t), t.TempDir()
+	etc := filepath.Join(root, "castor")
 	data := filepath.Join(t.TempDir(), "data")
 	f.init("a -set dataDir=" + data)
-	// The script gets a folder in place of /etc/castor, and functions in place of the commands that need root.
-	script := "id() { echo 0; }; getent() { :; }; castor() { :; }\n" +
-		`install() { [ $1 != -d ] || mkdir "$8"; }` + "\n" +
-		`systemctl() { [ $1 != show ] || echo "$STATUS"; }; timeout() { return $RESULT; }` + "\n" +
-		strings.ReplaceAll(f.read("a/install"), "/etc/castor", etc)
+	script := f.rootlessInstall(root)
 	run := func(present string, args ...string) string {
 		check.NoError(t, os.WriteFile(filepath.Join(etc, settingsFile), []byte(present), 0o600))
 		cmd := exec.Command("sh", append([]string{"-c", script, filepath.Join(f.dir, "a/install")}, args...)...)

@@ -86,7 +86,7 @@ func (r *rotator) run(ctx context.Context) error {
 		r.printf("Only when all clients use it, run: castor rotate authority -finish")
 		return nil
 	}
-	if err := os.Remove(r.path(r.dir)); err != nil {
+	if err := cmp.Or(os.Remove(r.path(r.dir)), vfs.OS{}.SyncDir(r.dir)); err != nil {
 		return err
 	}
 	return r.Print(fmt.Sprintf("The rotation is finished. %s\n", r.closing))

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -77,20 +78,37 @@ type File struct {
 	clientHost string
 }
 
-// ReadFile reads a host's file. An empty path stands for an empty file. dataDir is the default of that key.
+// ReadFile reads a host's file. An empty path stands for the defaults. dataDir is the default of that key.
+//
+// It refuses a file without settings, because a host of a cluster would then start as a new single server.
 func ReadFile(path, dataDir string) (*File, error) {
 	if path == "" {
 		return Parse("the defaults", "/", nil, dataDir)
 	}
 	text, err := textfile.Read(path)
-	if err != nil {
+	if err != nil && !isZeroed(path) {
 		return nil, err
+	}
+	if settings, err := cli.ParseSettings(path, text); err == nil && len(settings) == 0 {
+		return nil, fmt.Errorf("%s has no settings, as after a power cut while it was written; "+
+			"repeat the script install in this host's folder from castor init, "+
+			"or for a single server write the line hosts= into the file", path)
 	}
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
 	return Parse(path, filepath.Dir(abs), text, dataDir)
+}
+
+// isZeroed reports whether a file has only zero bytes, as some file systems leave it after a power cut.
+func isZeroed(path string) bool {
+	const maxBytes = 1 << 20
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxBytes {
+		return false
+	}
+	data, err := os.ReadFile(path)
+	return err == nil && len(bytes.Trim(data, "\x00")) == 0
 }
 
 // Parse reads the text of a file in the absolute folder dir. It refuses unknown keys, bad values, and

@@ -266,3 +266,34 @@ func TestSettingsAreComparedWithTheSites(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileWithoutSettingsIsRefused(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "castor.conf")
+	read := func(text string) error {
+		check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		_, err := ReadFile(path, t.TempDir())
+		return err
+	}
+	for _, text := range []string{"", " \n", "\x00\x00\x00", "# The rest is lost.\n"} {
+		got := fmt.Sprint(read(text))
+		if !strings.Contains(got, path+" has no settings") || !strings.Contains(got, "install") {
+			t.Errorf("the error for %q is %s", text, got)
+		}
+	}
+	check.NoError(t, read("hosts=\n"))
+	check.Must(ReadFile("", t.TempDir()))
+}
+
+func TestAFailedFirstWriteLeavesNoEmptyFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "secret")
+	check.NoError(t, os.MkdirAll(filepath.Join(path+vfs.TempSuffix, "obstacle"), 0o700))
+	check.Equal(t, "the write fails", WritePrivate(path, []byte("text")) != nil, true)
+	_, err := os.Stat(path)
+	check.Equal(t, "the file is absent", os.IsNotExist(err), true)
+
+	check.NoError(t, os.RemoveAll(path+vfs.TempSuffix))
+	check.NoError(t, os.WriteFile(path+vfs.TempSuffix, []byte("a longer remnant"), 0o644))
+	check.NoError(t, WritePrivate(path, []byte("text")))
+	check.Equal(t, "the text", string(check.Must(os.ReadFile(path))), "text")
+	check.Equal(t, "the permissions", check.Must(os.Stat(path)).Mode().Perm(), 0o600)
+}
