@@ -156,18 +156,9 @@ func NameServerFlag(fs *flag.FlagSet) *string {
 // Connect returns a client with the name servers, the credentials and the TLS settings that
 // mqadmin would use. nameServers may be empty. The caller calls closeAll.
 func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func(), _ error) {
-	addrs := cluster.SplitAddrs(cmp.Or(nameServers, e.javaProperty("rocketmq.namesrv.addr"), e.Getenv("NAMESRV_ADDR")))
-	if len(addrs) == 0 {
-		var err error
-		if addrs, err = e.AskAddressServer(context.Background()); err != nil {
-			return nil, nil, err
-		}
-	}
-	if len(addrs) == 0 {
-		addrs = e.TryLocalNameServer()
-	}
-	if len(addrs) == 0 {
-		return nil, nil, fmt.Errorf("%w: %s", cluster.ErrNoNameServer, NameServerAdvice)
+	addrs, err := e.NameServers(nameServers)
+	if err != nil {
+		return nil, nil, err
 	}
 	tool, err := cluster.OpenTool(e.Getenv, nil, addrs...)
 	if err != nil {
@@ -180,6 +171,24 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 	client := adminclient.New(tool.Config)
 	client.Cluster = e.Getenv(ClusterVariable)
 	return client, tool.Close, nil
+}
+
+// NameServers returns the addresses that -n has given, or else those of the environment or the profile.
+func (e Env) NameServers(given string) ([]string, error) {
+	addrs := cluster.SplitAddrs(cmp.Or(given, e.javaProperty("rocketmq.namesrv.addr"), e.Getenv("NAMESRV_ADDR")))
+	if len(addrs) == 0 {
+		var err error
+		if addrs, err = e.AskAddressServer(context.Background()); err != nil {
+			return nil, err
+		}
+	}
+	if len(addrs) == 0 {
+		addrs = e.TryLocalNameServer()
+	}
+	if len(addrs) == 0 {
+		return nil, fmt.Errorf("%w: %s", cluster.ErrNoNameServer, NameServerAdvice)
+	}
+	return addrs, nil
 }
 
 // TryLocalNameServer returns LocalNameServer if something listens there, and then says that it is used.

@@ -3,7 +3,6 @@ package bench
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -32,9 +31,6 @@ type target struct {
 // newTarget returns the broker at addr or, without one, the first master that the name servers
 // list. The caller closes it.
 func newTarget(ctx context.Context, nameServers, addr string) (*target, error) {
-	if addr == "" && nameServers == "" {
-		return nil, errors.New("no broker: give -n NAMESRV or -b BROKER")
-	}
 	tool, err := cluster.OpenTool(os.Getenv, nil, cluster.SplitAddrs(nameServers)...)
 	if err != nil || addr != "" {
 		return &target{Tool: tool, addr: addr}, err

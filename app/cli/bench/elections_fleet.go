@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -54,15 +55,17 @@ type fleet struct {
 	promoted   chan *simReplica // Replicas that have registered as the successor of a master.
 }
 
-func newFleet(ctx context.Context, namesrv string, o electionOptions) (*fleet, error) {
+// newFleet returns simulated groups that register with the first of the name servers.
+func newFleet(ctx context.Context, nameServers string, o electionOptions) (*fleet, error) {
 	controllers, err := conf.Addrs(o.controllers)
-	if err != nil || len(controllers) == 0 || namesrv == "" {
-		return nil, errors.Join(errors.New("give -n NAMESRV and --controllers ADDRESSES"), err)
+	if err != nil || len(controllers) == 0 {
+		return nil, errors.Join(errors.New("give --controllers ADDRESSES"), err)
 	}
 	if o.groups < 1 || o.groups > maxSimulatedGroups || o.heartbeat < time.Millisecond || o.timeout <= o.heartbeat {
 		return nil, fmt.Errorf("--groups is from 1 to %d, and --heartbeat is from 1ms to below --timeout",
 			maxSimulatedGroups)
 	}
+	namesrv, _, _ := strings.Cut(nameServers, ";")
 	f := &fleet{opts: o, controllers: controllers, namesrv: namesrv}
 	f.client, err = cluster.OpenTool(os.Getenv, nil, namesrv)
 	if err != nil {

@@ -75,3 +75,31 @@ func TestElectionsDoNotCountAStandIn(t *testing.T) {
 		}
 	}
 }
+
+// A profile reaches the commands as variables.
+func TestEveryLoadTakesTheNameServersOfTheProfile(t *testing.T) {
+	c := testcluster.Start(t, testcluster.Options{Controllers: 1})
+	run := func(names, line string) string {
+		var out strings.Builder
+		runBenchWith(t.Context(), map[string]string{"NAMESRV_ADDR": names}, strings.Fields(line), &out, &out)
+		return out.String()
+	}
+	expect := func(got, want string) {
+		t.Helper()
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q, got %s", want, got)
+		}
+	}
+	noMaster := "name server " + c.Names + " knows no master"
+	for _, l := range loads() {
+		if l.name != "elections" {
+			expect(run(c.Names, l.name+" -t T"), noMaster)
+		}
+	}
+	expect(run("no address", "send -t T -n "+c.Names), noMaster)
+	expect(run("", "send -t T"), "CASTOR_PROFILE")
+
+	c.AddBroker(testcluster.Keys{"brokerName": "a"})
+	c.AwaitRoute("a")
+	expect(run(c.Names+";"+c.Names, "elections -groups 1 -controllers "+c.Controllers[0]), "has brokers")
+}

@@ -252,6 +252,11 @@ func TestUnreachableProcess(t *testing.T) {
 
 // runBench runs the load that args name, and returns the exit code.
 func runBench(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	castor := cli.Command{Name: "castor", Sub: []cli.Command{Command(cli.Env{Stdout: stdout})}}
+	return runBenchWith(ctx, nil, args, stdout, stderr)
+}
+
+func runBenchWith(ctx context.Context, variables map[string]string, args []string, stdout, stderr io.Writer) int {
+	env := cli.Env{Stdout: stdout, Stderr: stderr, Getenv: func(name string) string { return variables[name] }}
+	castor := cli.Command{Name: "castor", Sub: []cli.Command{Command(env)}}
 	return castor.Main(ctx, append([]string{"bench"}, args...), stdout, stderr)
 }

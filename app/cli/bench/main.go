@@ -97,16 +97,15 @@ func Command(env cli.Env) cli.Command {
 	const details = `It prints rates, latencies and processor time. No other producer may use the topic meanwhile.
 The exit code is 1 if an answer was wrong or nothing was acknowledged.`
 	bench := cli.Command{Name: "bench", Brief: "load a broker and check every answer", Details: details}
-	bench.Details += "\n\n  castor bench COMMAND -n NAMESRV|-b BROKER -t TOPIC [FLAGS]"
+	bench.Details += "\n\n  castor bench COMMAND [-n NAMESRV|-b BROKER] -t TOPIC [FLAGS]"
 	all := loads()
-	stdout := env.Stdout // A closure that used env or a copy of a load would move that to the heap.
 	bench.Sub = make([]cli.Command, 0, len(all))
 	for i := range all {
 		l := &all[i]
 		c := cli.Command{
 			Name: l.name, Brief: l.brief, Details: details,
 			Example: "castor bench " + l.name + " -n 127.0.0.1:9876 -t Bench",
-			Run:     func(ctx context.Context, args []string) error { return l.main(ctx, args, stdout) },
+			Run:     func(ctx context.Context, args []string) error { return l.main(ctx, args, &env) },
 		}
 		if l.name == "elections" {
 			c.Example = "castor bench elections -n 127.0.0.1:9876 -controllers 127.0.0.1:9878 -groups 300"
@@ -116,7 +115,7 @@ The exit code is 1 if an answer was wrong or nothing was acknowledged.`
 	return bench
 }
 
-func (l *load) main(ctx context.Context, args []string, stdout io.Writer) error {
+func (l *load) main(ctx context.Context, args []string, env *cli.Env) error {
 	var o options
 	f := flag.NewFlagSet("castor bench "+l.name, flag.ContinueOnError)
 	commonFlags(f, &o)
@@ -124,14 +123,14 @@ func (l *load) main(ctx context.Context, args []string, stdout io.Writer) error 
 	if err := cli.Parse(f, args); err != nil {
 		return &cli.Exit{Code: 2, Err: err}
 	}
-	out, err := l.start(ctx, &o)
+	out, err := l.start(ctx, &o, env)
 	if err != nil {
 		return fmt.Errorf("%s: %w", l.name, err)
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(out) // The exit code does not depend on the output.
+		_ = json.NewEncoder(env.Stdout).Encode(out) // The exit code does not depend on the output.
 	} else {
-		out.print(stdout, l.title)
+		out.print(env.Stdout, l.title)
 	}
 	if out.failed() {
 		return &cli.Exit{Code: 1}
@@ -139,12 +138,22 @@ func (l *load) main(ctx context.Context, args []string, stdout io.Writer) error 
 	return nil
 }
 
-func (l *load) start(ctx context.Context, o *options) (outcome, error) {
-	if l.name == "elections" { // It has neither a broker nor a topic.
-		return l.run(ctx, nil, o)
+func (l *load) start(ctx context.Context, o *options, env *cli.Env) (outcome, error) {
+	needsBroker := l.name != "elections" // That load has neither a broker nor a topic.
+	if needsBroker {
+		if err := o.sendLoad(1).check(); err != nil {
+			return nil, err
+		}
 	}
-	if err := o.sendLoad(1).check(); err != nil {
-		return nil, err
+	if o.broker == "" || !needsBroker {
+		addrs, err := env.NameServers(o.namesrv)
+		if err != nil {
+			return nil, err
+		}
+		o.namesrv = strings.Join(addrs, ";")
+	}
+	if !needsBroker {
+		return l.run(ctx, nil, o)
 	}
 	t, err := newTarget(ctx, o.namesrv, o.broker)
 	if err != nil {
@@ -155,7 +164,8 @@ func (l *load) start(ctx context.Context, o *options) (outcome, error) {
 }
 
 func commonFlags(f *flag.FlagSet, o *options) {
-	f.StringVar(&o.namesrv, "n", "", "name server `addresses`, with semicolons; their first master is the broker")
+	f.StringVar(&o.namesrv, "n", "",
+		"name server `addresses`, with semicolons; their first master is the broker (default $NAMESRV_ADDR)")
 	f.StringVar(&o.broker, "b", "", "`address` of the broker")
 	cli.Long(f, "b", "address")
 	f.StringVar(&o.topic, "t", "", "`topic`")
