@@ -186,7 +186,8 @@ func TestAnotherProgramsFileIsNotBlamedOnUnreadMessages(t *testing.T) {
 				refusal := fmt.Sprint(b.sendSlowly("T"))
 				check.Equal(t, refusal, strings.Contains(refusal, "disk full"), true)
 				alerts := b.client.conditions()
-				check.Equal(t, alerts, strings.Contains(alerts, "BacklogFills") || strings.Contains(alerts, "KeptShare"), false)
+				isBlamed := strings.Contains(alerts, "BacklogFills") || strings.Contains(alerts, "KeptShare")
+				check.Equal(t, alerts, isBlamed, false)
 			})
 		})
 	}
