@@ -36,6 +36,7 @@ type Alert struct {
 
 	listedArgs []string // They replace Args in Status.Alerts.
 	givesUp    bool     // Remedy ends with the advice to give messages up.
+	isProblem  bool     // It makes the status unhealthy.
 }
 
 // compareUrgency puts the critical alerts first. Among equals, those that advise to give messages up come last.
@@ -71,7 +72,7 @@ func (f *findings) report(st *Status) {
 		if a.listedArgs != nil {
 			st.Alerts[i].Args = append([]string{a.Subject}, a.listedArgs...)
 		}
-		if alertrule.Named(a.Name).Problem {
+		if a.isProblem {
 			st.Problems = append(st.Problems, a.Summary)
 		}
 	}
@@ -208,7 +209,15 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
 	a.Remedy = f.remedy(rule, c)
 	a.givesUp = f.offersLastResort(rule, c)
+	a.isProblem = rule.Problem || exceedsRoom(c)
 	return a
+}
+
+// exceedsRoom reports whether unread messages have passed the size at which a master refuses sends to their topic.
+// Their alerts fire well before that, while a script need not wait for the consumers.
+func exceedsRoom(c adminext.Condition) bool {
+	measuresRoom := c.Name == adminext.BacklogFillsDisk || c.Name == adminext.KeptShareFilling
+	return measuresRoom && c.Value > 1
 }
 
 // argText returns one argument for the summary of a condition.

@@ -261,7 +261,9 @@ var scenarios = []scenario{
 	fromMaster(adminext.TransactionUndecided, "T", "", 150, "T|2m30s", false),
 	fromMaster(adminext.TransactionsDiscarded, "T", "", 3, "T|3", false),
 	fromMaster(adminext.BacklogFillsDisk, "G", "T", .8, "G|T|80%", false),
+	fromMaster(adminext.BacklogFillsDisk, "G", "T", 1.25, "G|T|125%", true),
 	fromMaster(adminext.KeptShareFilling, "T", "G", .6, "T|60%|G", false),
+	fromMaster(adminext.KeptShareFilling, "T", "G", 1.5, "T|150%|G", true),
 	fromMaster(adminext.DeletionPending, "G", "noon", 2, "G|2|noon", false),
 	fromMaster(adminext.CompactedTopicFull, "T", "", .996, "T|99%", false),
 	fromMaster(adminext.MetricsIncomplete, "", "", 0, "b1", false),
@@ -300,6 +302,21 @@ func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {
 		check.Equal(t, "the manual explains "+r.Alert, strings.Contains(manual, "| `"+r.Alert+"`"), true)
 	}
 	check.Equal(t, "formats", len(alertrule.All()), len(shipped))
+}
+
+func TestTheManualNamesEachCriticalAlertOfAHealthyCluster(t *testing.T) {
+	_, manual, _ := strings.Cut(string(rules.ReadFile(t, "docs/reference/tools.md")), "A critical alert")
+	exceptions, _, _ := strings.Cut(manual, "\n\n")
+	for _, c := range scenarios {
+		w := newWatched()
+		c.change(w)
+		s := w.status(t)
+		for _, a := range s.Alerts {
+			if s.Healthy && a.Severity == alertrule.Critical && !strings.Contains(exceptions, a.Name) {
+				t.Errorf("%s leaves the cluster healthy, but the manual does not say so", a.Name)
+			}
+		}
+	}
 }
 
 func TestAlertsOfOneNameAreMergedAndBounded(t *testing.T) {

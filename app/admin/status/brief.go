@@ -18,6 +18,7 @@ const (
 	briefOfUnchecked      = "find out why some alerts are unknown" + thenCheck
 	briefOfUnknownSetting = "correct the unknown setting above" + thenCheck
 	briefOfDifference     = "make the settings above equal" + thenCheck
+	briefOfNoNameServer   = "start the hosts, or check their addresses and the network" + thenCheck
 	briefOfAbsentHosts    = "start the hosts that the quorum lacks, " +
 		"and run `castor site rejoin` on each that was fenced"
 )

@@ -19,8 +19,21 @@ const longStatusLines = 20
 
 // EndsWithNext reports whether a text of so many lines must end with the next step.
 func (s *Status) EndsWithNext(lines int) bool {
-	isNeeded := s.NeedsRescue || lines > longStatusLines
+	isNeeded := s.NeedsRescue || s.lacksMaster() || lines > longStatusLines
 	return isNeeded && s.Next.Text != ""
+}
+
+// lacksMaster reports whether a broker group has no master that answers, or no broker group is known.
+func (s *Status) lacksMaster() bool {
+	isLost := func(g GroupStatus) bool { return g.master() == nil }
+	isLacking := len(s.Groups) == 0 || slices.ContainsFunc(s.Groups, isLost)
+	return isLacking && !s.Refused
+}
+
+// lacksNameServers reports whether all name servers are silent.
+func (s *Status) lacksNameServers() bool {
+	answers := func(n NameServerStatus) bool { return n.Error == "" }
+	return !s.Refused && len(s.NameServers) > 0 && !slices.ContainsFunc(s.NameServers, answers)
 }
 
 // ChooseNext sets Next, unless the cluster needs a rescue. A caller that adds to a status calls it again.
@@ -34,11 +47,17 @@ func (s *Status) ChooseNext() {
 func (s *Status) firstRepair() Reason {
 	hasFinding := len(s.Findings) > 0 && !s.Refused
 	cause := s.causeOfProblems()
+	problem := slices.IndexFunc(s.Findings, func(a Alert) bool { return a.isProblem })
 	switch {
 	case hasFinding && s.Findings[0].Severity == alertrule.Critical:
 		return s.Findings[0].step()
+	case s.lacksNameServers():
+		return reasonf("no name server responds: start the hosts, or check their addresses and the network").
+			inBrief(briefOfNoNameServer)
 	case hasFinding && cause != nil:
 		return cause.step()
+	case hasFinding && problem >= 0:
+		return s.Findings[problem].step()
 	case len(s.Problems) > 0:
 		return mend(s.Problems[0]).inBrief(briefOfProblem)
 	case hasFinding:

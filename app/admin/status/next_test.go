@@ -41,13 +41,26 @@ func TestOnlyAClusterInTroubleHasANextStep(t *testing.T) {
 	check.Equal(t, next, strings.HasSuffix(next, "run `castor admin reviveQuorum -a c2`."), true)
 }
 
+func TestAShortStatusWithoutAMasterEndsWithAStep(t *testing.T) {
+	w := newWatched()
+	w.down = []string{"ns"}
+	s := w.status(t)
+	check.Equal(t, "without name servers", s.EndsWithNext(1), true)
+	check.Equal(t, "the step", s.BriefNext(),
+		"start the hosts, or check their addresses and the network, then run `castor status -wait 2m`")
+
+	s = &Status{Groups: []GroupStatus{{Name: "g"}}, Problems: []Reason{{Text: "g cannot take sends"}}}
+	s.ChooseNext()
+	check.Equal(t, "without a master that has a fixed role", s.EndsWithNext(1), true)
+}
+
 func TestALongStatusEndsWithAStepForAnyTrouble(t *testing.T) {
 	for _, c := range scenarios {
 		w := newWatched()
 		c.change(w)
 		s := w.status(t)
 		check.Equal(t, c.want+": a long one", s.EndsWithNext(longStatusLines+1), s.NeedsAttention())
-		check.Equal(t, c.want+": a short one", s.EndsWithNext(longStatusLines), s.NeedsRescue)
+		check.Equal(t, c.want+": a short one", s.EndsWithNext(longStatusLines), s.NeedsRescue || s.lacksMaster())
 	}
 	trouble := []Reason{{Text: "it"}}
 	for want, s := range map[string]*Status{

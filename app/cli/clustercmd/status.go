@@ -44,8 +44,7 @@ func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if *asJSON {
 			text, err = indentedJSON(s)
 		}
-		endsWithNext := !*asJSON && s.EndsWithNext(strings.Count(text, "\n"))
-		if endsWithNext && missing != nil { // A terminal must show the next step last.
+		if !*asJSON && missing != nil { // A terminal must show the verdict last.
 			t.Remarkf("castor status: %v", missing)
 			missing = &cli.Exit{Code: 1}
 		}
