@@ -63,10 +63,10 @@ def receive(app: App, kind: str, want: str, batch: int = 0) -> None:
     expect(" ".join(got), want, app.name + kind)
 
 
-def begin(app: App, impl: str = "castor") -> None:
+def begin(app: App) -> None:
     """Leaves c, d and e in flight, and the ordered queue blocked by x, behind which y is acknowledged.
 
-    Each repetition of x brings y again. Only Apache RocketMQ counts that as a retry of y.
+    Each repetition of x brings y again, and counts for both.
     """
     receive(app, "Plain", "")
     app("send", "Plain", "a b c d e f")
@@ -77,11 +77,11 @@ def begin(app: App, impl: str = "castor") -> None:
     receive(app, "FIFO", "x#0 y#0")
     app("ack", "FIFO", "y")
     app("change", "FIFO", "x", 1)
-    receive(app, "FIFO", "x#1 y#0" if impl == "castor" else "x#1 y#1")
+    receive(app, "FIFO", "x#1 y#1")
     app("ack", "FIFO", "y")
 
 
-def finish(app: App, retries_of_y: int, impl: str = "castor") -> None:
+def finish(app: App, impl: str = "castor") -> None:
     receive(app, "Plain", "f#0")
     app("ack", "Plain", "c d f")
     app("change", "Plain", "e", 1)
@@ -90,7 +90,7 @@ def finish(app: App, retries_of_y: int, impl: str = "castor") -> None:
     receive(app, "Plain", "")
     receive(app, "FIFO", "")
     app("change", "FIFO", "x", 1)
-    receive(app, "FIFO", f"x#2 y#{retries_of_y}", 3 if impl == "castor" else 2)  # Apache would fill the batch with z.
+    receive(app, "FIFO", "x#2 y#2", 3 if impl == "castor" else 2)  # Apache would fill the batch with z.
     app("ack", "FIFO", "y x")
     receive(app, "FIFO", "z#0")
     app("ack", "FIFO", "z")
@@ -108,11 +108,11 @@ def ride_through(cluster: Cluster, apps: list[App], pushing: list[App], fault: C
     for app in pushing:
         app.pushed("before#0 fail#0")
     for app in simple:
-        begin(app, cluster.impl)
+        begin(app)
     fault()
     broker = cluster.master()
     for app in simple:
-        finish(app, 0 if cluster.impl == "castor" else 2, cluster.impl)
+        finish(app, cluster.impl)
     for app in pushing:
         app("send", "Push", "after")
         expect(sorted(app.pushed("after#0 fail#1")), ["after#0", "before#0", "fail#0", "fail#1"], app.name)
@@ -153,10 +153,10 @@ def exchange_store(cluster: Cluster, app: App) -> None:
         broker.impl = impl
         cluster.heal()
 
-    begin(app, "java")
+    begin(app)
     pass_to("castor")
     await_in_flight(broker, 5)
-    finish(app, 1)
+    finish(app)
     await_in_flight(broker, 0)
 
     begin(app)
