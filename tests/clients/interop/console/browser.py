@@ -107,12 +107,19 @@ class Browser(Process):
         self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
                       mobile=False)
 
-    def hover(self, selector: str) -> None:
-        """Moves the pointer to the middle of the last element that matches."""
-        x, y = self.script("""
-            const box = [...document.querySelectorAll(arguments[0])].at(-1).getBoundingClientRect();
-            return [box.x + box.width / 2, box.y + box.height / 2];""", selector)
-        self.devtools("Input.dispatchMouseEvent", type="mouseMoved", x=x, y=y)
+    def hover(self, selector: str, pattern: str) -> None:
+        """Keeps the pointer on the last element of a selector until the content matches. New alerts can move it."""
+
+        def matches() -> bool:
+            x, y = self.script("""
+                const element = [...document.querySelectorAll(arguments[0])].at(-1);
+                element.scrollIntoView({block: "center", behavior: "instant"});
+                const box = element.getBoundingClientRect();
+                return [box.x + box.width / 2, box.y + box.height / 2];""", selector)
+            self.devtools("Input.dispatchMouseEvent", type="mouseMoved", x=x, y=y)
+            return re.search(pattern, self.text()) is not None
+
+        wait(lambda: f"{pattern!r} in {self.text()[:1500]!r}", matches, WAIT_SECONDS)
 
     def type(self, selector: str, *keys: str) -> None:
         """Presses keys in a field."""

@@ -326,8 +326,7 @@ def failover(shop: Shop, b: Browser) -> None:
     wait("the mark", lambda: b.script("return document.querySelector('.mark[data-text*=named]')"), WAIT_SECONDS)
     b.expect(r"in per second [1-9]")
     b.screenshot("cluster")
-    b.hover(".plot .mark")
-    b.expect(r"\d\d:\d\d:\d\d \S+ \d\d:\d\d:\d\d Election in broker-a: broker . was named")
+    b.hover(".plot .mark", r"\d\d:\d\d:\d\d \S+ \d\d:\d\d:\d\d Election in broker-a: broker . was named")
     b.screenshot("hover")
     line = b.script("return document.querySelector('.plot .line').getAttribute('d')")
     assert line.count("M") == 1, line  # The new master has the samples from before the switch.
