@@ -100,11 +100,12 @@ def every_query_has_data(g: Monitored) -> None:
     castor("topic", "create", "invoices", "-keep-unread", "-n", g.group.namesrv.address)
     # There is no mirror, transaction, drain, castor server, certificate, groupAddress or other cluster here, and no
     # consumer has a fault or an exemption. No server has met a second history or a twin. No deletion waits.
-    # There is no second site.
+    # There is no second site, and no disk is half full.
     absent = ("go_mirror_|go_discarded_|go_oldest_transaction_|go_drained_|go_part_up|go_certificate_|go_foreign_"
               "|go_has_group_address|go_stalled_transaction_|[a-z]+_(?:second_histories|twin_replicas)"
               "|go_consumer_(?:declined_alert|unread_messages)|go_deletion_pending_|go_site_behind_|go_consumer_failing_"
-              "|go_consumer_(?:missed|subscriptions|unreadable|narrower|twins|ignores|filter_failures|exempt)")
+              "|go_consumer_(?:missed|subscriptions|unreadable|narrower|twins|ignores|filter_failures|exempt)"
+              "|go_backlog_used_")
     for name in set(re.findall(rf"rocketmq_(?!{absent})\w+", RULES.read_text())):
         g.expect(f"group({name})", 1)
 
