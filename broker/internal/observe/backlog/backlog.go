@@ -107,6 +107,7 @@ type group struct {
 	outcomes outcomes // The broker's counters at the last measurement.
 	// Passing a failed message completes nothing. Passing a rejected one is no success either.
 	uncompleted, unsuccessful unpassed
+	unsettled                 unsettled
 	streak                    streak
 	isSystem                  bool
 	isLite                    bool // It is bound to a parent of lite topics.

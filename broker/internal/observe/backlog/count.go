@@ -107,7 +107,8 @@ func (g *group) count(nowMs int64, topics []topicEnds, counters outcomes) {
 	}
 	// The counters can be newer than a shared survey, so their messages may show only in the next one.
 	unsuccessful := added.failed + added.rejected
-	g.streak.add(nowMs, added, g.unsuccessful.deduct(unsuccessful, passed, left+unsuccessful), left+delayed > 0)
+	seeming := g.unsuccessful.deduct(unsuccessful, passed+g.unsettled.messages, left+unsuccessful)
+	g.streak.add(nowMs, added, g.unsettled.settle(nowMs, seeming), left+delayed > 0)
 	g.topics = topics
 	g.outcomes = counters
 }

@@ -12,6 +12,8 @@ const (
 	failingMs = 120_000
 	// forgetMs after its last failure, a group that has nothing left to do begins anew.
 	forgetMs = 600_000
+	// settleMs covers the time after which a follower reports the messages that a filter has rejected there.
+	settleMs = 2000
 )
 
 // outcomes counts what has become of a group's messages.
@@ -42,6 +44,20 @@ func (u *unpassed) deduct(added, passed, left int64) (others int64) {
 	known := int64(*u) + added
 	*u = unpassed(min(max(known-passed, 0), left))
 	return max(passed-known, 0)
+}
+
+// unsettled holds messages that seem to have succeeded, but that a follower may still report as rejected.
+type unsettled struct{ messages, sinceMs int64 }
+
+// settle takes the number of messages that seem to have succeeded now, including those that it holds. It returns
+// how many of them have seemed so for settleMs, and holds the rest.
+func (u *unsettled) settle(nowMs, seeming int64) (succeeded int64) {
+	if u.messages == 0 || nowMs-u.sinceMs >= settleMs {
+		succeeded = min(u.messages, seeming)
+		u.sinceMs = nowMs
+	}
+	u.messages = seeming - succeeded
+	return succeeded
 }
 
 // streak describes the recent failures of a group.

@@ -78,6 +78,23 @@ func TestAnOffsetThatPassesFailedMessagesCompletesNothing(t *testing.T) {
 	}
 }
 
+// A follower reports what a filter has rejected up to a second after the group's offset has passed it.
+func TestALateReportOfRejectedMessagesEndsNoStreak(t *testing.T) {
+	g := &group{}
+	for _, step := range []struct {
+		nowMs, passed, rejected int64
+		lasts                   bool
+	}{
+		{0, 0, 0, true}, {10_000, 20, 0, true},
+		{20_000, 25, 0, true}, {20_500, 25, 0, true}, {30_000, 25, 5, true}, // These five were rejected.
+		{40_000, 30, 5, true}, {50_000, 30, 5, false}, // These five have succeeded.
+	} {
+		ends := []topicEnds{{name: "T", end: 30, passed: step.passed}}
+		g.count(step.nowMs, ends, outcomes{failed: 20, first: 20, rejected: step.rejected})
+		check.Equal(t, fmt.Sprint("the streak at ", step.nowMs), g.streak.began, step.lasts)
+	}
+}
+
 func TestStreakOfFailures(t *testing.T) {
 	for name, c := range map[string]struct {
 		failed, succeeded, idleMinutes int64
