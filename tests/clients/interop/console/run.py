@@ -204,6 +204,7 @@ def send_again(shop: Shop, b: Browser) -> None:
     b.press("Send again")
     b.expect("Done(?!.*warehouse Dead)")
     shop.java("awaitPacked", "order-3001")
+    b.expect("warehouse Consumed", reload=True)  # A commit after the next question would have it asked again.
     b.press("Send again")
     b.press("Send again")
     shop.java("awaitPacked", "order-3001")
