@@ -61,7 +61,7 @@ def a_group_is_offline(site: Site) -> None:
 @drill("CastorQueuesUnread")
 def a_consumer_does_not_pull(site: Site) -> None:
     define(site)
-    has_run(site)
+    Consumer(site).begin().stop()  # It gets no message, whose commit could count as progress for ten real minutes.
     consumer, sent = Consumer(site, mode="idles").begin(), produce(site)
     site.pass_time(11)
     finding = site.finding()
