@@ -32,8 +32,11 @@ func (s *Status) lacksMaster() bool {
 
 // lacksNameServers reports whether all name servers are silent.
 func (s *Status) lacksNameServers() bool {
-	answers := func(n NameServerStatus) bool { return n.Error == "" }
-	return !s.Refused && len(s.NameServers) > 0 && !slices.ContainsFunc(s.NameServers, answers)
+	return !s.Refused && len(s.NameServers) > 0 && !anyResponds(s.NameServers)
+}
+
+func anyResponds(nameServers []NameServerStatus) bool {
+	return slices.ContainsFunc(nameServers, func(n NameServerStatus) bool { return n.Error == "" })
 }
 
 // ChooseNext sets Next, unless the cluster needs a rescue. A caller that adds to a status calls it again.

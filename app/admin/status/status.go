@@ -236,7 +236,7 @@ func (s *survey) assess() *Status {
 	}
 	st.Problems = append(st.Problems, s.accessProblems()...)
 	st.Refused = len(st.Problems) > 0
-	if slices.ContainsFunc(s.nameServers, func(n NameServerStatus) bool { return n.Error == "" }) {
+	if anyResponds(s.nameServers) {
 		if len(byName) == 0 {
 			st.Problems = append(st.Problems, reasonf("no broker is registered"))
 		}
