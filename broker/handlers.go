@@ -40,7 +40,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		Tables: b.store.State, Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta,
 		TransactionTopic: b.transactions.TopicAt, NewestCopy: b.transactions.NewestCopy,
 		History: b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr,
-		Refresh: b.reconciler.Refresh, IsController: b.membership.isController,
+		Refresh: b.reconciler.Refresh, IsController: b.membership.isController, IsBehind: b.isBehind,
 	}
 	var duplicates *rpc.DuplicateFilter
 	if cfg.EnableControllerMode && cfg.StandbyRoute {

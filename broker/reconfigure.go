@@ -72,7 +72,7 @@ func (b *Broker) connectSettings() error {
 		Check: b.changes.editor.Check, Write: b.archive.UpdateConfig, Impose: b.imposeConfig,
 		Exempt: b.exempt, Record: b.recordEdits, Addr: b.names.Addr,
 		Replicas: func(ctx context.Context) ([]string, error) { return ha.OtherReplicas(ctx, b.ha) },
-		CaughtUp: func() bool { return b.ha.HearsMaster() && b.readiness.Trouble() == nil },
+		CaughtUp: b.isCaughtUp,
 	})
 }
 

@@ -65,6 +65,14 @@ func (b *Broker) masterGone() bool {
 	return ok && slave.MasterGone()
 }
 
+// isCaughtUp reports whether this replica follows a master, and is in sync with it.
+func (b *Broker) isCaughtUp() bool { return b.ha.HearsMaster() && b.readiness.Trouble() == nil }
+
+// isBehind implements rpc.Guard.IsBehind.
+func (b *Broker) isBehind() bool {
+	return b.store.Joining() || !b.ha.Role().IsMaster && !b.isCaughtUp()
+}
+
 // endLease ends what rests on users that nothing has confirmed for too long. The pulls that a proxy or another
 // replica has passed on share their connection, so they are answered instead.
 func (b *Broker) endLease() {

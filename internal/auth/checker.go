@@ -180,6 +180,8 @@ type Caller struct {
 	Source   netip.Addr // It is invalid if the address is unknown.
 	// Whitelisted is set if the source is in globalWhiteRemoteAddresses.
 	Whitelisted bool
+	// IsUnknown is set if the request names a user that this server does not have.
+	IsUnknown bool
 
 	// origin is the address that the request states in rocketmq.OriginField or HopOriginField, and otherwise
 	// invalid. No member has seen that address, so the caller has only the rights that it has at Source too.
@@ -341,6 +343,7 @@ func (c *Checker) authenticate(claim Caller, name string, signed func(*Secret) b
 func (c *Checker) identify(caller Caller, name string, signed func(*Secret) bool) (Caller, error) {
 	u, err := c.User(name)
 	caller.User = u
+	caller.IsUnknown = u == nil && name != ""
 	isEnabled := u != nil && !u.Disabled
 	usedPresent := isEnabled && signed(u.Secret)
 	caller.usedOld = isEnabled && !usedPresent && u.Old != nil && signed(u.Old)

@@ -34,6 +34,8 @@ type Guard struct {
 	NewestCopy func(offset int64) (int64, bool)
 	// TransactionTopic returns the topic of an unfinished transaction.
 	TransactionTopic func(offset int64) (string, bool)
+	// IsBehind reports whether the broker group may have users that this replica has not received.
+	IsBehind func() bool
 
 	// These serve the audit. Addr returns the address of this replica.
 	History  *history.Service

@@ -12,10 +12,17 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
+// errUserNotReceived lets a client try again, where a denial would send its operator looking for a deleted user.
+var errUserNotReceived = code.New(code.ServiceNotAvailable,
+	"this replica does not know the user, but it is not in sync with a master, and may not have received it yet")
+
 // identify authenticates a request, sets its User, and counts its connection for that user.
 func (g *Guard) identify(r *remoting.Request) (auth.Caller, error) {
 	caller, err := g.Authenticate(r)
 	if err != nil {
+		if caller.IsUnknown && g.IsBehind() {
+			err = errUserNotReceived
+		}
 		return caller, err
 	}
 	r.User = g.userOf(r, &caller)

@@ -141,3 +141,32 @@ func TestFixedSlaveBelievesOnlyHalfOfTheNameServersOrMore(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptiedReplicaDoesNotDenyItsGroupsUsers(t *testing.T) {
+	for name, controllers := range map[string]int{"controllers": 1, "fixed roles": 0} {
+		t.Run(name, func(t *testing.T) {
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				r := startReaders(t, controllers, nil)
+				a, b := netip.MustParseAddr(hostOf(r.master)), netip.MustParseAddr(hostOf(r.follower))
+				r.Crash(r.follower)
+				r.Wipe(r.follower)
+				simnet.Of(t).Cut(a, b)
+				simnet.Of(t).Cut(b, a)
+				r.Restart(r.follower)
+				for range 20 {
+					check.Equal(t, "a read before the copy", r.read("stayer"), code.ServiceNotAvailable)
+					time.Sleep(time.Second)
+				}
+				simnet.Of(t).Restore(a, b)
+				simnet.Of(t).Restore(b, a)
+				for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+					if r.read("stayer") == code.NoPermission {
+						t.Fatal("a user was denied during the copy")
+					}
+				}
+				check.Equal(t, "a user's read afterwards", r.read("stayer"), code.Success)
+				check.Equal(t, "a stranger's read afterwards", r.read("stranger"), code.NoPermission)
+			})
+		})
+	}
+}
