@@ -60,7 +60,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Lite = rpc.LiteHandlers{Adapter: adapter, Lite: b.lite}
 	b.server.IsOnlyGroup = func() bool { return len(b.definitions.Members()) == 0 }
 	h.Offsets = rpc.OffsetHandlers{
-		Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset, AddServed: b.offsets.AddServed,
+		Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.SettledMin, AddServed: b.offsets.AddServed,
 	}
 	h.Reset = rpc.ResetHandlers{
 		Meta: b.meta, Offsets: b.offsets, Sessions: b.sessions, Config: config, Log: b.log, Static: b.static,

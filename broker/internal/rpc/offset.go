@@ -18,7 +18,7 @@ type OffsetHandlers struct {
 	Offsets brokerapi.Offsets
 	// AddServed takes the readings of a follower.
 	AddServed func([]offset.Served)
-	// MinOffset fails while the start of the queue is being restored from cold storage.
+	// MinOffset may block. It fails while the start of the queue is being restored from cold storage.
 	MinOffset func(topic string, queueID int32) (int64, error)
 }
 
@@ -69,7 +69,7 @@ func (x *OffsetHandlers) Max(r *remoting.Request, h *header.GetMaxOffsetRequest)
 	return r.OK(&header.GetMaxOffsetResponse{Offset: shift.Offset(offset)}, nil)
 }
 
-// Min serves GET_MIN_OFFSET.
+// Min serves GET_MIN_OFFSET. It needs a lane.
 func (x *OffsetHandlers) Min(r *remoting.Request, h *header.GetMinOffsetRequest) error {
 	shift, task := translate(x.Adapter, r, h, h.Topic, h.Lo, x.Static.Min)
 	if task != nil {

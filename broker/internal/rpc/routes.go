@@ -50,7 +50,7 @@ func (h *Handlers) clientRoutes() []route {
 		row(code.UpdateConsumerOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Commit)),
 		row(code.QueryConsumerOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Query)),
 		row(code.GetMaxOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Max)),
-		row(code.GetMinOffset, inline, localUnlessJoining, byRules, remoting.On(h.Offsets.Min)),
+		row(code.GetMinOffset, query, localUnlessJoining, byRules, remoting.On(h.Offsets.Min)),
 		row(code.SearchOffsetByTimestamp, query, localUnlessJoining, byRules, remoting.On(h.Offsets.Search)),
 		row(code.GetEarliestMsgStoreTime, query, localUnlessJoining, byRules, remoting.On(h.Offsets.EarliestTime)),
 

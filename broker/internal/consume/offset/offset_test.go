@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -202,4 +203,19 @@ func TestOnlyAResetOfItsOwnGroupKeepsAFollowedOnePending(t *testing.T) {
 		s.EndReset(testKey)
 		check.Equal(t, "pending afterwards", s.ResetPending(testKey), false)
 	}
+}
+
+// unsettledStore has deleted the first seven messages of each queue, and shows that once it has searched.
+type unsettledStore struct {
+	Store
+	low int64
+}
+
+func (s *unsettledStore) MinOffset(*queue.Queue) (int64, error) { return s.low, nil }
+func (s *unsettledStore) SettleMin(*queue.Queue)                { s.low = 7 }
+
+func TestSettledMinWaitsForTheSearchOfItsQueue(t *testing.T) {
+	s, _ := newService(t)
+	s.Store = &unsettledStore{Store: s.Store}
+	check.Equal(t, "the first offset", check.Must(s.SettledMin("t", 0)), 7)
 }

@@ -146,6 +146,12 @@ func (s *Service) MinOffset(topic string, queueID int32) (int64, error) {
 	return s.Store.MinOffset(s.Queues.Get(topic, queueID))
 }
 
+// SettledMin is a MinOffset that is exact just after a deletion of segments too. It may block.
+func (s *Service) SettledMin(topic string, queueID int32) (int64, error) {
+	s.Store.SettleMin(s.Queues.Get(topic, queueID))
+	return s.MinOffset(topic, queueID)
+}
+
 // SearchOffset implements brokerapi.Offsets.
 func (s *Service) SearchOffset(topic string, queueID int32, timestampMs int64, upper bool) (int64, error) {
 	side := store.Lower

@@ -209,8 +209,7 @@ func (s *Service) LastReset(group, topic string) (last adminext.LastReset, _ err
 		if m.Old < 0 {
 			continue
 		}
-		s.Store.SettleMin(s.Queues.Get(topic, id))
-		low, err := s.MinOffset(topic, id)
+		low, err := s.SettledMin(topic, id)
 		if err != nil && m.Old < low {
 			return last, err
 		}
