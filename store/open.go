@@ -60,7 +60,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 	if err != nil {
 		return nil, err
 	}
-	if err := layout.MakeDir(fsys, cfg.Root); err != nil {
+	if err := vfs.MakeDir(fsys, cfg.Root); err != nil {
 		return nil, err
 	}
 	vfs.Protect(fsys, cfg.Root) // The log holds passwords, and the messages of all users.
@@ -270,7 +270,7 @@ func (s *Store) openLogFolders() error {
 		return err
 	}
 	for _, dir := range s.folders.Writable() {
-		if err := layout.MakeDir(s.dir.FS, filepath.Clean(dir)); err != nil {
+		if err := vfs.MakeDir(s.dir.FS, filepath.Clean(dir)); err != nil {
 			return err
 		}
 		vfs.Protect(s.dir.FS, dir)

@@ -486,7 +486,7 @@ func (c *clusterFiles) write() error {
 
 // writeFiles returns when the files and their folder are on the disk, because they may be the only copy of secrets.
 func writeFiles(dir string, all files) error {
-	if err := makeFolder(dir); err != nil {
+	if err := vfs.MakeDir(vfs.Private{}, filepath.Clean(dir)); err != nil {
 		return err
 	}
 	for name, text := range all {
@@ -500,22 +500,6 @@ func writeFiles(dir string, all files) error {
 		}
 	}
 	return nil
-}
-
-// makeFolder creates a private folder and its parents, and syncs the name of each new one.
-func makeFolder(dir string) error {
-	var parents []string
-	for path := filepath.Clean(dir); path != filepath.Dir(path); path = filepath.Dir(path) {
-		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-		parents = append(parents, filepath.Dir(path))
-	}
-	err := os.MkdirAll(dir, 0o700)
-	for _, parent := range parents {
-		err = cmp.Or(err, vfs.OS{}.SyncDir(parent))
-	}
-	return err
 }
 
 func makeExecutable(path string) error {

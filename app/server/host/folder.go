@@ -113,23 +113,10 @@ func keysText(all keys) []byte {
 // WritePrivate durably replaces a file that only its owner can read. It leaves one alone that has the text already,
 // so that a server starts on a full disk.
 func WritePrivate(path string, text []byte) error {
-	old, err := os.ReadFile(path)
-	switch {
-	case err == nil && string(old) == string(text):
+	if old, err := os.ReadFile(path); err == nil && string(old) == string(text) {
 		return nil
-	case errors.Is(err, fs.ErrNotExist):
-		// WriteFileAtomic keeps the permissions of its temporary file. The path itself must never name an empty one.
-		temp := path + vfs.TempSuffix
-		_ = os.Remove(temp) // A remnant may have other permissions. If it stays, the next step fails.
-		file, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
-			return err
-		}
-		if err := file.Close(); err != nil {
-			return err
-		}
 	}
-	return vfs.OS{}.WriteFileAtomic(path, text)
+	return vfs.Private{}.WriteFileAtomic(path, text)
 }
 
 // writeProfile writes what the tools on this host need to reach the cluster.

@@ -10,6 +10,23 @@ import (
 // othersPerm holds the permissions of everyone but the owner.
 const othersPerm fs.FileMode = 0o077
 
+// Private is an OS whose MkdirAll and WriteFileAtomic close what is new to other users, wherever it lies.
+type Private struct{ OS }
+
+// MkdirAll implements FS.
+func (Private) MkdirAll(path string) error {
+	return pathError(OpMkdirAll, path, os.MkdirAll(path, dirPerm&^othersPerm))
+}
+
+// WriteFileAtomic implements FS. A file that exists keeps its permissions.
+func (p Private) WriteFileAtomic(path string, data []byte) error {
+	if _, err := os.Stat(path); err == nil {
+		return p.OS.WriteFileAtomic(path, data)
+	}
+	_ = os.Remove(path + TempSuffix) // Another user may have opened a remnant.
+	return writeFileAtomic(osWithPerm{p.OS, filePerm &^ othersPerm}, path, data)
+}
+
 // Protect closes a directory to other users if it is still empty. OS then gives the same protection to
 // all that it creates in there. A directory that has content, or another owner, stays as it is.
 func Protect(fsys FS, dir string) {

@@ -109,23 +109,6 @@ func WriteJSON(fsys vfs.FS, path string, v any) error {
 	return fsys.WriteFileAtomic(path, codec.SealJSON(data))
 }
 
-// MakeDir makes a directory so that it is there after a power loss.
-func MakeDir(fsys vfs.FS, dir string) error {
-	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	parent := filepath.Dir(dir)
-	if parent != dir {
-		if err := MakeDir(fsys, parent); err != nil {
-			return err
-		}
-	}
-	if err := fsys.MkdirAll(dir); err != nil {
-		return err
-	}
-	return fsys.SyncDir(parent)
-}
-
 // IgnoreMissing returns nil if err says that a file does not exist.
 func IgnoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,7 +14,7 @@ import (
 
 func newDir(t *testing.T) *Dir {
 	d := &Dir{Root: "/a/store", FS: vfs.NewMem(clock.Real{}), Logger: zap.NewNop()}
-	check.NoError(t, MakeDir(d.FS, d.Root))
+	check.NoError(t, vfs.MakeDir(d.FS, d.Root))
 	return d
 }
 

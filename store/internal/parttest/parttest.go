@@ -31,7 +31,7 @@ func New(t testing.TB, list ...projection.Projection) *derived.Files {
 	clk := clock.Real{}
 	dir := &layout.Dir{Root: "/store", FS: vfs.NewMem(clk), Clock: clk, Logger: zap.NewNop()}
 	cfg := commitlog.Config{Dir: dir.Path("commitlog"), SegmentSize: SegmentSize}
-	check.NoError(t, layout.MakeDir(dir.FS, cfg.Dir))
+	check.NoError(t, vfs.MakeDir(dir.FS, cfg.Dir))
 	log := &tracked.Log{Log: check.Must(commitlog.Open(cfg, dir.FS, clk, dir.Logger)), Logger: dir.Logger, Master: true}
 	_, _, err := log.Recover(commitlog.Recovery{})
 	d := &derived.Files{

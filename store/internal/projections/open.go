@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/castor-mq/castor/internal/base/tablefile"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/projection"
 )
@@ -151,7 +152,7 @@ func (s *Set) folder(p projection.Projection) string {
 func (s *Set) load(p projection.Projection) (applied int64, _ error) {
 	// Earlier releases look for the first folder even if the projection is Housed.
 	for _, dir := range []string{s.Path(layout.ProjectionsDir, p.Name()), s.folder(p)} {
-		if err := layout.MakeDir(s.FS, dir); err != nil {
+		if err := vfs.MakeDir(s.FS, dir); err != nil {
 			return 0, err
 		}
 	}

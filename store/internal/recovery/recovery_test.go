@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -22,7 +23,7 @@ import (
 func newRecovery(t *testing.T) *Recovery {
 	d := parttest.New(t)
 	parttest.Fill(t, d, 5000)
-	check.NoError(t, layout.MakeDir(d.FS, "/proc/sys/kernel/random"))
+	check.NoError(t, vfs.MakeDir(d.FS, "/proc/sys/kernel/random"))
 	check.NoError(t, d.FS.WriteFileAtomic("/proc/sys/kernel/random/boot_id", []byte("now")))
 	check.NoError(t, d.Save(true))
 	tier := &coldtier.Tier{Deps: coldtier.Deps{Files: d}}
@@ -60,7 +61,7 @@ func TestNextStartCompletesAFailedStartOver(t *testing.T) {
 	r := newRecovery(t)
 	r.Log.SetMode(commitlog.TakesRaw, errors.New("a replica"))
 	err := r.StartOver(0, func() (int64, error) {
-		check.NoError(t, layout.MakeDir(r.FS, r.Path(layout.ProjectionsDir, "half")))
+		check.NoError(t, vfs.MakeDir(r.FS, r.Path(layout.ProjectionsDir, "half")))
 		return 0, io.ErrUnexpectedEOF
 	})
 	if !errors.Is(err, io.ErrUnexpectedEOF) || r.Log.Dead() == nil {

@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/store/internal/layout"
 )
 
 const (
@@ -146,7 +145,7 @@ func (r *Repairer) KeepCopy(ctx context.Context, at, end int64) (path string, er
 	if _, free, err := r.FS.Usage(r.Root); err == nil && free < end-base {
 		return "", vfs.ErrNoSpace
 	}
-	if err := layout.MakeDir(r.FS, filepath.Dir(path)); err != nil {
+	if err := vfs.MakeDir(r.FS, filepath.Dir(path)); err != nil {
 		return "", err
 	}
 	temp := r.Path(damagedDir, "segment"+vfs.TempSuffix)

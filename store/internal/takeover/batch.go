@@ -188,7 +188,7 @@ func (m *Migration) LeaveToJava(ends BatchEnds) error {
 
 // writeBatchEnd writes a queue whose only unit is that of an expired message before end.
 func (m *Migration) writeBatchEnd(dir string, fileSize, end int64) error {
-	if err := layout.MakeDir(m.FS, dir); err != nil {
+	if err := vfs.MakeDir(m.FS, dir); err != nil {
 		return err
 	}
 	file := make([]byte, fileSize)
