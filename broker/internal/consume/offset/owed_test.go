@@ -96,3 +96,25 @@ func TestAResetBeforeItsFirstRunIsAMissOfANamedGroup(t *testing.T) {
 		check.Equal(t, names, f.Offsets.Account.Skips(key)[0].Reason, want)
 	}
 }
+
+func TestAFirstCommitLeavesTheOtherQueuesOwedFromTheirStarts(t *testing.T) {
+	other := offset.Key{Group: "g", Topic: "t", QueueID: 1}
+	old := state.EmptiedPut("t", 1, 2)
+	for name, c := range map[string]struct {
+		prepare func(fixture)
+		want    int64
+	}{
+		"a young queue": {func(fixture) {}, 0},
+		"an old queue":  {func(f fixture) { f.Commit(old) }, 6},
+		"an old queue that was pulled": {func(f fixture) {
+			f.Commit(old)
+			f.Offsets.RecordPull(other, offset.Pulled{Offset: 3, Next: 5})
+		}, 3},
+	} {
+		f := start(t)
+		f.send(1, 6)
+		c.prepare(f)
+		f.commit(1)
+		check.Equal(t, name, f.Offsets.FirstUncommitted("g", "t")(1), c.want)
+	}
+}

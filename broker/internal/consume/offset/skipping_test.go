@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -128,6 +129,7 @@ func TestGroupIsOwedEachQueueFromItsFirstOffsetInTheTopic(t *testing.T) {
 		from, whole, known := f.Offsets.StartOf(offset.Key{Group: "g", Topic: topic, QueueID: queueID})
 		brokertest.Prints(t, want, from, whole, known)
 	}
+	f.Configure(func(c *conf.Broker) { c.StartNewGroupsAtEnd = true })
 	f.send(1, 2)
 	expect("t", 1, "0 true false")
 	expect("%RETRY%g", 0, "0 true true")

@@ -10,13 +10,14 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // A group that has an offset in one queue of a topic is owed the later messages of all of them, also of
 // a queue that is added while it is away. But a new group commits its queues one after the other, and
-// may have chosen to leave their old messages out. So a note keeps the ends of the topic's queues at the
-// group's first offset. A queue that the note lacks was empty then, and is owed from its beginning.
+// may have chosen to leave their old messages out. So a note keeps where the group has begun, or would begin,
+// each of the topic's queues at its first offset. A queue that the note lacks is owed from its beginning.
 //
 // If the topic is extended to this broker group, package added fetches the groups that read it elsewhere.
 // Until then, every group counts as one of those.
@@ -88,29 +89,47 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 	seen := map[Key]bool{}
 	for _, k := range keys {
 		k.QueueID = 0
-		if seen[k] || message.IsRetryTopic(k.Topic) || !s.Meta.IsStored(k.Topic) ||
-			s.Meta.IsImpliedGroup(k.Group) || s.reads(k.Group, k.Topic) {
+		if seen[k] {
 			continue
 		}
 		seen[k] = true
-		ends := map[int32]int64{}
-		if queues := s.Queues.Topic(k.Topic); queues != nil {
-			for _, q := range queues.Queues() {
-				if s.isNamed(k.Group, k.Topic) {
-					ends[q.ID], _ = s.Bounds(k.Topic, q.ID)
-				} else if q.Max() > 0 {
-					ends[q.ID] = q.Max()
-				}
-			}
+		var from body.ConsumeFromWhere
+		if s.Members != nil {
+			from = s.Members.StartsFrom(k.Group)
 		}
-		lowerToKept(s.FirstKept, k.Topic, ends)
-		e.Add(startNotes.Put(k, ends))
+		s.noteStart(e, k, from)
 	}
 }
 
 // RecordFirstPop is for a group that is new to a topic. Its offsets follow its pops with a delay.
 func (s *Service) RecordFirstPop(group, topic string) {
-	s.writeAccount(func(e *account.Entry) { s.noteStarts(e, Key{Group: group, Topic: topic}) })
+	from := body.ConsumeFromLastOffset
+	if !s.Config().InitPopOffsetByCheckMsgInMem { // Young queues then begin at their ends too.
+		from = body.ConsumeFromTimestamp
+	}
+	s.writeAccount(func(e *account.Entry) { s.noteStart(e, Key{Group: group, Topic: topic}, from) })
+}
+
+// noteStart adds the note of a group that is new to a topic. It has the offsets at which the group would begin
+// the queues now, or the lower ones at which it has begun to pull them.
+func (s *Service) noteStart(e *account.Entry, k Key, from body.ConsumeFromWhere) {
+	if message.IsRetryTopic(k.Topic) || !s.Meta.IsStored(k.Topic) ||
+		s.Meta.IsImpliedGroup(k.Group) || s.reads(k.Group, k.Topic) {
+		return
+	}
+	if s.isNamed(k.Group, k.Topic) {
+		from = body.ConsumeFromFirstOffset
+	}
+	starter := Starter{Store: s.Store, Queues: s.Queues, CommitLog: s.CommitLog, Config: s.Config}
+	starts := starter.FirstOffsets(k.Topic, from).Decode()
+	for id := range starts {
+		reading := s.readingOf(Key{Group: k.Group, Topic: k.Topic, QueueID: id})
+		if pulled := reading.Lowest(); pulled.IsSet {
+			starts[id] = min(starts[id], pulled.Offset)
+		}
+	}
+	lowerToKept(s.FirstKept, k.Topic, starts)
+	e.Add(startNotes.Put(k, starts))
 }
 
 // isNamed reports whether a topic's keep.for names a group.
