@@ -189,9 +189,12 @@ func (c *Client) WriteQueues(ctx context.Context, topic string) ([]Queue, error)
 	limit := int32(1 << 20)
 	if Code(err) == code.TopicNotExist {
 		if template, templateErr := c.Route(ctx, rocketmq.AutoCreateTopic); templateErr == nil {
-			route = template
-			limit = autoCreateQueues
-			err = nil
+			// A broker may have registered between the two lookups, and keys would then go to other queues.
+			if route, err = c.Route(ctx, topic); Code(err) == code.TopicNotExist {
+				route = template
+				limit = autoCreateQueues
+				err = nil
+			}
 		}
 	}
 	if err != nil {
