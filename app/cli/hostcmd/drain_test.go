@@ -41,6 +41,10 @@ func TestChecksOfAHost(t *testing.T) {
 	}{
 		{func(_ view, r replicas) { r[0].State.FormatLevel.V-- }, spare, "stop all servers"},
 		{func(view, replicas) {}, spare, "<nil>"},
+		{func(_ view, r replicas) { r[0].Refused, r[0].Error = true, "denied" }, view.checkAdmitted, "<nil>"},
+		{func(_ view, r replicas) {
+			r[0].Error, r[1].Error, r[2].Error, r[1].Refused = "down", "denied", "down", true
+		}, view.checkAdmitted, "b:3 refuses this user: denied"},
 		{func(_ view, r replicas) { r[1].Error = "down" }, spare, "<nil>"},
 		{func(_ view, r replicas) { r[0].State.Config[drainedKey] = "B" }, spare, "<nil>"},
 		{func(_ view, r replicas) { r[0].State.Config[drainedKey] = "c" }, spare, "c is drained already"},

@@ -100,8 +100,22 @@ func (t *tool) look(ctx context.Context) (view, error) {
 	s, err := status.Read(ctx, cmp.Or(t.watcher, t.client), status.Options{WithoutAlerts: true})
 	if err == nil && len(s.Groups) == 0 {
 		err = s.Err()
+	} else if err == nil {
+		err = view{s}.checkAdmitted()
 	}
 	return view{s}, err
+}
+
+// checkAdmitted fails if a broker group shows its state at no replica, and one of them refuses this user.
+// Any other check would blame the cluster.
+func (v view) checkAdmitted() error {
+	for _, g := range v.Groups {
+		refusing := slices.IndexFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Refused })
+		if refusing >= 0 && !slices.ContainsFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Error == "" }) {
+			return fmt.Errorf("%s refuses this user: %s", g.Replicas[refusing].Addr, g.Replicas[refusing].Error)
+		}
+	}
+	return nil
 }
 
 // lookForHost returns a view that has the replicas of a host, if there are any. Only the
