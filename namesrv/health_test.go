@@ -45,6 +45,18 @@ func TestHealthNamesTheBrokersThatHaveLeft(t *testing.T) {
 	check.Equal(t, "after a day", len(f.roster.departed.recent(nil, clk.Now().Add(departureMemory+time.Second))), 0)
 }
 
+func TestHealthTellsOfAFullDisk(t *testing.T) {
+	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
+	f := startOn(t, Options{Clock: clk, FS: filesWithRoster(t, `[]`)}, withProbes)
+	for _, free := range []int64{0, 1 << 30} {
+		f.files.SetFree(free)
+		check.Eventually(t, fmt.Sprint(free, " free bytes are noticed"), func() bool {
+			clk.Advance(diskInterval)
+			return f.health().DiskIsFull == (free == 0)
+		})
+	}
+}
+
 func TestDeparturesAreBounded(t *testing.T) {
 	var d departedBrokers
 	for i := range 2 * maxDepartures {

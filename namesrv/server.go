@@ -63,6 +63,8 @@ type Server struct {
 	started time.Time
 	id      string // See routeext.NameServer.
 
+	diskIsFull atomic.Bool // See watchDisk.
+
 	listeners []*listener // listenPort comes first.
 
 	registrations, liveness, admin *remoting.Lane
@@ -156,6 +158,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go("owners", s.owners.Run)
 	g.Go("conflicts", s.conflicts.Run)
 	g.Go("scan", s.scan)
+	g.Go("disk", s.watchDisk)
 	g.Go("departures", s.departures)
 	g.Go("notices", func(ctx context.Context) error { return s.notify(ctx, client) })
 	g.Go("metrics", s.runEndpoint)

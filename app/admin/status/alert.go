@@ -37,6 +37,7 @@ type Alert struct {
 	listedArgs []string // They replace Args in Status.Alerts.
 	givesUp    bool     // Remedy ends with the advice to give messages up.
 	isProblem  bool     // It makes the status unhealthy.
+	hasNoRoom  bool     // It is about a disk that is too full for a server to start.
 }
 
 // compareUrgency puts the critical alerts first. Among equals, those that advise to give messages up come last.
@@ -210,8 +211,12 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	a.Remedy = f.remedy(rule, c)
 	a.givesUp = f.offersLastResort(rule, c)
 	a.isProblem = rule.Problem || exceedsRoom(c)
+	a.hasNoRoom = c.Name == adminext.DiskAlmostFull && c.Value >= noRoomRatio
 	return a
 }
+
+// noRoomRatio is the least use of a disk that is shown as 100%.
+const noRoomRatio = 0.995
 
 // exceedsRoom reports whether unread messages have passed the size at which a master refuses sends to their topic.
 // Their alerts fire well before that, while a script need not wait for the consumers.

@@ -96,6 +96,10 @@ func (s *survey) findInNameServers(f *findings) {
 		case s.health[i].NotReady != "":
 			f.add(adminext.ProcessNotReady, n.Addr, s.health[i].NotReady, 0)
 		}
+		isOnItsHost := func(b *brokerReport) bool { return adminclient.HostOf(b.Addr) == adminclient.HostOf(n.Addr) }
+		if s.health[i].DiskIsFull && s.answering(isOnItsHost).Addr == "" { // A broker that answers says more.
+			f.add(adminext.DiskAlmostFull, n.Addr, "kvConfigPath", 1)
+		}
 		f.addConflicts(n.Addr, s.health[i].Conflicts)
 		for _, d := range s.health[i].Departed {
 			if s.accountsFor(d) {

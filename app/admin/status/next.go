@@ -115,13 +115,17 @@ func (a Alert) step() Reason {
 func mend(trouble Reason) Reason { return reasonf("mend this: %v", trouble) }
 
 // rescueStep returns the first step that brings a cluster back, or the zero Reason if it needs no rescue. Each step
-// needs those before it: a leading controller, a master, enough replicas for a send, a whole quorum, and the messages
-// that its returning hosts have saved.
+// needs those before it: room for the servers to start, a leading controller, a master, enough replicas for a send, a
+// whole quorum, and the messages that its returning hosts have saved.
 func (s *survey) rescueStep(st *Status) Reason {
 	if st.Refused {
 		return Reason{}
 	}
-	steps := remediesOf(st.Alerts, adminext.ControllersHaveNoLeader)
+	var steps []Reason
+	if i := slices.IndexFunc(st.Alerts, func(a Alert) bool { return a.hasNoRoom }); i >= 0 && st.lacksMaster() {
+		steps = append(steps, st.Alerts[i].step())
+	}
+	steps = append(steps, remediesOf(st.Alerts, adminext.ControllersHaveNoLeader)...)
 	for _, g := range st.Groups {
 		steps = append(steps, s.stepToMaster(&g))
 	}

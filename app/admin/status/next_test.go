@@ -41,6 +41,15 @@ func TestOnlyAClusterInTroubleHasANextStep(t *testing.T) {
 	check.Equal(t, next, strings.HasSuffix(next, "run `castor admin reviveQuorum -a c2`."), true)
 }
 
+func TestAFullDiskComesFirstWhileThereIsNoMaster(t *testing.T) {
+	w := newWatched()
+	w.health.DiskIsFull = true
+	check.Equal(t, "a rescue with a master", w.status(t).NeedsRescue, false)
+	w.down = []string{"b1", "c1", "c3"}
+	check.Equal(t, "the step", w.status(t).BriefNext(),
+		"mend CastorDiskAlmostFull as told above, then run `castor status -wait 2m`")
+}
+
 func TestAShortStatusWithoutAMasterEndsWithAStep(t *testing.T) {
 	w := newWatched()
 	w.down = []string{"ns"}

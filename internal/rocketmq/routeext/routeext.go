@@ -102,6 +102,8 @@ type Health struct {
 	Version  string      `json:"version"`
 	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
 	Departed []Departure `json:"departed,omitempty"`
+	// DiskIsFull is set while the disk of the name server's files has no room even for small ones.
+	DiskIsFull bool `json:"diskIsFull,omitempty"`
 	// UnknownKeys is as in conf.Leftovers.
 	UnknownKeys string  `json:"unknownKeys,omitempty"`
 	Pod         pod.Pod `json:"pod,omitzero"`
