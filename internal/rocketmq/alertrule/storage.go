@@ -22,8 +22,8 @@ var storage = []Rule{
 		Meaning:  "A disk is over 80% full.",
 		Remedy: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with " +
 			"`castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker " +
-			"deletes consumed messages early. A broker that refuses sends takes them again when its disk is " +
-			"back at PERCENT percent.",
+			"deletes early what no consumer group is owed. A broker that refuses sends takes them again when its " +
+			"disk is back at PERCENT percent.",
 		See: []string{"disks.md#a-full-disk"},
 	},
 	{
