@@ -42,6 +42,7 @@ const (
 type site struct {
 	Name, NameServer, Broker, Proxy string
 	Authority                       string // The file of the certificate authority, if there is TLS.
+	Crashes                         string // A file that gets a byte before and after each crash of a master, or "".
 	Admin, User                     auth.Credentials
 
 	tls                   *tls.Config
@@ -73,33 +74,45 @@ func (at *site) dial(user auth.Credentials, h remoting.Handler) *remoting.Client
 
 // comparison runs programs on both sides.
 type comparison struct {
-	apache, castor func(program) []string
+	apache, castor func(program) (lines []string, popMetCrash bool)
+	logf           func(format string, args ...any)
 	// These count the runs of each side beyond the first of a program.
 	repeats, castorRepeats atomic.Int64
 }
 
 // difference returns the transcript up to the first line in which the sides differ, or "".
 func (c *comparison) difference(p program) string {
-	transcript := make(chan []string)
-	go func() { transcript <- c.castor(p) }()
-	want, got := c.apache(p), <-transcript
+	var got []string
+	var popMetCrash bool
+	var castorRun sync.WaitGroup
+	castorRun.Go(func() { got, popMetCrash = c.castor(p) })
+	want, _ := c.apache(p)
+	castorRun.Wait()
 	isListedRace := mayBeJudgedAgain
 	if p.pulls() {
 		isListedRace = mayBeSentBackAgain
 	}
-	if isListedRace(got, want) {
+	mayHaveLostPop := popMetCrash && !slices.Equal(got, want)
+	if mayHaveLostPop {
+		c.logf("A master has crashed during a pop, and the run is repeated: %s", describeDifference(p, got, want))
+	}
+	if mayHaveLostPop || isListedRace(got, want) {
 		c.castorRepeats.Add(1)
-		got = c.castor(p)
+		got, _ = c.castor(p)
 	}
 	for run := 1; run < *apacheRuns && !slices.Equal(got, want); run++ {
 		c.repeats.Add(1)
-		if again := c.apache(p); equalLines(got, again) >= equalLines(got, want) {
+		if again, _ := c.apache(p); equalLines(got, again) >= equalLines(got, want) {
 			want = again
 		}
 	}
 	if slices.Equal(got, want) {
 		return ""
 	}
+	return describeDifference(p, got, want)
+}
+
+func describeDifference(p program, got, want []string) string {
 	n := equalLines(got, want)
 	return fmt.Sprintf("%s %q, batch %d\n%s\nApache: %s\nCastor: %s", p.kind, p.filter, p.batch,
 		strings.Join(got[:n], "\n"), want[n], got[n])
@@ -118,18 +131,18 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 	}
 	var sites [2]*site
 	check.NoError(t, json.Unmarshal(check.Must(os.ReadFile(*sitesFile)), &sites))
-	runner := func(at *site) func(program) []string {
+	runner := func(at *site) func(program) ([]string, bool) {
 		at.connect(t)
-		return func(p program) []string {
-			lines := at.run(t.Context(), p)
+		return func(p program) ([]string, bool) {
+			lines, popMetCrash := at.run(t.Context(), p)
 			if last := lines[len(lines)-1]; strings.HasSuffix(last, void) {
 				t.Log(last)
 				return at.run(t.Context(), p)
 			}
-			return lines
+			return lines, popMetCrash
 		}
 	}
-	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1])}
+	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1]), logf: t.Logf}
 	selected := strings.Split(*onlyKinds, ",")
 	isUnknown := func(kind string) bool { return !slices.Contains(kinds, kind) }
 	if min(*runs, *firstSeed, *together, *maxReports) < 1 || slices.ContainsFunc(selected, isUnknown) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/message"
@@ -92,10 +93,13 @@ type side struct {
 	unfinished []delivery
 	hasRetried bool // A popped message is due again.
 	notes      []string
+
+	popMetCrash atomic.Bool // See poll.
 }
 
 // run returns the transcript of a program, which has a line for each step, one before them and one after them.
-func (at *site) run(ctx context.Context, p program) (lines []string) {
+// It also reports whether a master has crashed during one of its pops.
+func (at *site) run(ctx context.Context, p program) (lines []string, popMetCrash bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	name := rand.Text()[:12]
@@ -111,7 +115,7 @@ func (at *site) run(ctx context.Context, p program) (lines []string) {
 			break
 		}
 	}
-	return lines
+	return lines, s.popMetCrash.Load()
 }
 
 // attempt returns the panic with which a step has given up.
@@ -417,7 +421,7 @@ func (s *side) readQueue(m consumer, queue, limit int) (got []delivery) {
 		repeats = 2
 	}
 	for range 2*s.sent + 10 {
-		list, status, more := m.poll(queue, s.batchSize(limit), 0)()
+		list, status, more := s.poll(m, queue, s.batchSize(limit), 0)()
 		got = append(got, list...)
 		switch {
 		case status != ok:

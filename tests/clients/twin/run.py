@@ -65,11 +65,15 @@ def castor_site(directory: Path) -> Iterator[tuple[recommended.Recommended, dict
             "user": user(recommended.USER, recommended.PASSWORD)}
 
 
-def replace_master(cluster: recommended.Recommended, turn: int) -> None:
+def replace_master(cluster: recommended.Recommended, turn: int, crashes: Path) -> None:
     if turn % 3 == 0:
         cluster.hand_over()
     elif turn % 3 == 1:
-        cluster.restart()
+        with crashes.open("ab", buffering=0) as marks:
+            marks.write(b"<")
+            cluster.kill_master()
+            marks.write(b">")
+        cluster.heal()
     else:
         cluster.fill_masters_disk()
 
@@ -77,12 +81,13 @@ def replace_master(cluster: recommended.Recommended, turn: int) -> None:
 def main(flags: list[str]) -> int:
     exit_on_sigterm()
     directory = Path(tempfile.mkdtemp(prefix="castor-twin-"))
-    program, sites = directory / "twin", directory / "sites.json"
+    program, sites, crashes = directory / "twin", directory / "sites.json", directory / "crashes"
     subprocess.run(["go", "test", "-c", "-vet=off", "-o", program, "./proxy/internal/twin"], cwd=REPOSITORY, check=True)
     with contextlib.ExitStack() as stack:
         apache = stack.enter_context(apache_site(directory / "apache"))
         cluster, castor = stack.enter_context(castor_site(directory / "castor"))
-        sites.write_text(json.dumps([apache, castor]))
+        crashes.touch()
+        sites.write_text(json.dumps([apache, {**castor, "crashes": str(crashes)}]))
         search = subprocess.Popen(
             [program, "-test.v", "-test.run=BothSides", f"-sites={sites}", *flags], cwd=directory)
         stack.callback(search.kill)
@@ -91,7 +96,7 @@ def main(flags: list[str]) -> int:
             try:
                 search.wait(SWITCH_SECONDS)
             except subprocess.TimeoutExpired:
-                replace_master(cluster, switches)
+                replace_master(cluster, switches, crashes)
                 switches += 1
     print(f"Castor's master was replaced {switches} times.")
     if search.returncode:
