@@ -139,6 +139,14 @@ func (c *Client) Consumers(ctx context.Context, brokers []Broker, group string) 
 	})
 }
 
+// HasMembers reports whether a broker lists members of a group. Unlike Consumers, it needs only the right to consume.
+func (c *Client) HasMembers(ctx context.Context, brokers []Broker, group string) bool {
+	h := &header.GetConsumerListByGroupRequest{ConsumerGroup: group}
+	return slices.ContainsFunc(brokers, func(b Broker) bool {
+		return c.Do(ctx, b.Addr, request{Code: code.GetConsumerListByGroup, Header: h}) == nil // No member is an error.
+	})
+}
+
 // Visit joins a consumer group on a broker and leaves it again. If the group was created automatically and is new,
 // the broker then counts it as thrown away.
 func (c *Client) Visit(ctx context.Context, addr, group, clientID string) error {

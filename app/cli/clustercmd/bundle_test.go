@@ -147,8 +147,11 @@ func testUserWhoMayOnlySubscribe(t *testing.T, s *shell, master string) {
 		{"resource":"Group:g","actions":["Sub"],"decision":"Allow"}]}]}`))
 	_, stdout, stderr := s.run("consume T -group g", "")
 	check.Equal(t, "the message", stdout, "PLANTED-body\n")
-	check.Equal(t, "a warning in "+stderr,
-		strings.Contains(stderr, "whether the consumer group g has running consumers"), true)
+	check.Equal(t, "a warning in "+stderr, strings.Contains(stderr, "warning"), false)
+
+	s.OK(master, code.HeartBeat, nil, []byte(`{"clientID":"c","consumerDataSet":[{"groupName":"g"}]}`))
+	_, _, stderr = s.run("consume T -group g", "")
+	check.Equal(t, "the refusal in "+stderr, strings.Contains(stderr, "which own its offsets"), true)
 }
 
 func TestSecretsOfApacheServersAreMasked(t *testing.T) {

@@ -79,10 +79,9 @@ func (r *reader) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	switch members, err := r.client.Consumers(ctx, brokers, r.group); {
-	case adminclient.Code(err) == code.NoPermission:
-		r.remarkf("warning: it is unknown whether the consumer group %s has running consumers: %v", r.group, err)
-	case err == nil && len(members.ConnectionSet) > 0:
+	_, err = r.client.Consumers(ctx, brokers, r.group)
+	mayNotList := adminclient.Code(err) == code.NoPermission
+	if err == nil || mayNotList && r.client.HasMembers(ctx, brokers, r.group) {
 		return fmt.Errorf("the consumer group %s has running consumers, which own its offsets; leave out -group",
 			r.group)
 	}
