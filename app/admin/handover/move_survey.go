@@ -154,7 +154,8 @@ func (m *move) checkRegistered(ctx context.Context, groups ...string) error {
 		known, err := m.nameServer(addr).Masters(ctx)
 		for _, name := range groups {
 			if err == nil && known[name] == "" {
-				err = fmt.Errorf("%s is not registered with the name server %s; check its namesrvAddr", name, addr)
+				err = fmt.Errorf("%s is not registered with the name server %s; check its namesrvAddr, "+
+					"or wait 30 s if that server has just returned", name, addr)
 			}
 		}
 		return err

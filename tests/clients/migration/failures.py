@@ -113,7 +113,8 @@ class Failures(Trip):
             self.second.send_signal(signal.SIGSTOP)
             self.go_back()
             self.second.send_signal(signal.SIGCONT)
-            self.repeat()
+            # A broker whose registration has timed out closes its connection, and registers again within 30 s.
+            until("the repetition", self.repeat, 60, 2)
 
     def closed_queues(self) -> None:
         """A consumer group that only Castor knows starts at the end of the queues that the way back has opened."""
