@@ -74,7 +74,7 @@ func (at *site) dial(user auth.Credentials, h remoting.Handler) *remoting.Client
 
 // comparison runs programs on both sides.
 type comparison struct {
-	apache, castor func(program) (lines []string, popMetCrash bool)
+	apache, castor func(program) transcript
 	logf           func(format string, args ...any)
 	// These count the runs of each side beyond the first of a program.
 	repeats, castorRepeats atomic.Int64
@@ -82,40 +82,40 @@ type comparison struct {
 
 // difference returns the transcript up to the first line in which the sides differ, or "".
 func (c *comparison) difference(p program) string {
-	var got []string
-	var popMetCrash bool
+	var got transcript
 	var castorRun sync.WaitGroup
-	castorRun.Go(func() { got, popMetCrash = c.castor(p) })
-	want, _ := c.apache(p)
+	castorRun.Go(func() { got = c.castor(p) })
+	want := c.apache(p).lines
 	castorRun.Wait()
 	isListedRace := mayBeJudgedAgain
 	if p.pulls() {
 		isListedRace = mayBeSentBackAgain
 	}
-	mayHaveLostPop := popMetCrash && !slices.Equal(got, want)
+	mayHaveLostPop := got.popMetCrash && !slices.Equal(got.lines, want)
 	if mayHaveLostPop {
 		c.logf("A master has crashed during a pop, and the run is repeated: %s", describeDifference(p, got, want))
 	}
-	if mayHaveLostPop || isListedRace(got, want) {
+	if mayHaveLostPop || isListedRace(got.lines, want) {
 		c.castorRepeats.Add(1)
-		got, _ = c.castor(p)
+		got = c.castor(p)
 	}
-	for run := 1; run < *apacheRuns && !slices.Equal(got, want); run++ {
+	for run := 1; run < *apacheRuns && !slices.Equal(got.lines, want); run++ {
 		c.repeats.Add(1)
-		if again, _ := c.apache(p); equalLines(got, again) >= equalLines(got, want) {
+		if again := c.apache(p).lines; equalLines(got.lines, again) >= equalLines(got.lines, want) {
 			want = again
 		}
 	}
-	if slices.Equal(got, want) {
+	if slices.Equal(got.lines, want) {
 		return ""
 	}
 	return describeDifference(p, got, want)
 }
 
-func describeDifference(p program, got, want []string) string {
-	n := equalLines(got, want)
-	return fmt.Sprintf("%s %q, batch %d\n%s\nApache: %s\nCastor: %s", p.kind, p.filter, p.batch,
-		strings.Join(got[:n], "\n"), want[n], got[n])
+func describeDifference(p program, got transcript, want []string) string {
+	n := equalLines(got.lines, want)
+	return fmt.Sprintf("%s %q, batch %d; Castor began the last step at %s\n%s\nApache: %s\nCastor: %s",
+		p.kind, p.filter, p.batch, got.began[n].Format("15:04:05.000"),
+		strings.Join(got.lines[:n], "\n"), want[n], got.lines[n])
 }
 
 func equalLines(a, b []string) (n int) {
@@ -131,15 +131,15 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 	}
 	var sites [2]*site
 	check.NoError(t, json.Unmarshal(check.Must(os.ReadFile(*sitesFile)), &sites))
-	runner := func(at *site) func(program) ([]string, bool) {
+	runner := func(at *site) func(program) transcript {
 		at.connect(t)
-		return func(p program) ([]string, bool) {
-			lines, popMetCrash := at.run(t.Context(), p)
-			if last := lines[len(lines)-1]; strings.HasSuffix(last, void) {
+		return func(p program) transcript {
+			first := at.run(t.Context(), p)
+			if last := first.lines[len(first.lines)-1]; strings.HasSuffix(last, void) {
 				t.Log(last)
 				return at.run(t.Context(), p)
 			}
-			return lines, popMetCrash
+			return first
 		}
 	}
 	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1]), logf: t.Logf}

@@ -97,9 +97,17 @@ type side struct {
 	popMetCrash atomic.Bool // See poll.
 }
 
-// run returns the transcript of a program, which has a line for each step, one before them and one after them.
-// It also reports whether a master has crashed during one of its pops.
-func (at *site) run(ctx context.Context, p program) (lines []string, popMetCrash bool) {
+// transcript is the record of a run. It has a line for each step, one before them and one after them.
+type transcript struct {
+	lines       []string
+	began       []time.Time // By line, so that a difference can be found in the servers' logs.
+	popMetCrash bool
+}
+
+// run returns the transcript of a program.
+func (at *site) run(ctx context.Context, p program) transcript {
+	var lines []string
+	var began []time.Time
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	name := rand.Text()[:12]
@@ -107,6 +115,7 @@ func (at *site) run(ctx context.Context, p program) (lines []string, popMetCrash
 	defer func() { _ = attempt(s.cleanUp) }()
 	for _, st := range slices.Concat([]step{{verb: "begin"}}, p.steps, []step{{verb: "end"}}) {
 		s.notes = nil
+		began = append(began, time.Now())
 		err := attempt(func() { s.do(st) })
 		names := strings.NewReplacer(s.topic, "T", s.group, "G")
 		lines = append(lines, names.Replace(fmt.Sprint(st, " ", strings.Join(s.notes, "; "))))
@@ -115,7 +124,7 @@ func (at *site) run(ctx context.Context, p program) (lines []string, popMetCrash
 			break
 		}
 	}
-	return lines, s.popMetCrash.Load()
+	return transcript{lines, began, s.popMetCrash.Load()}
 }
 
 // attempt returns the panic with which a step has given up.
