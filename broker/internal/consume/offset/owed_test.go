@@ -110,6 +110,10 @@ func TestAFirstCommitLeavesTheOtherQueuesOwedFromTheirStarts(t *testing.T) {
 			f.Commit(old)
 			f.Offsets.RecordPull(other, offset.Pulled{Offset: 3, Next: 5})
 		}, 3},
+		"an old queue that was pulled below its start": {func(f fixture) {
+			f.Commit(old)
+			f.Offsets.RecordPull(other, offset.Pulled{Offset: 0, Next: 2, Min: 2})
+		}, 2},
 	} {
 		f := start(t)
 		f.send(1, 6)

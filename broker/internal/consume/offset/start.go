@@ -125,7 +125,8 @@ func (s *Service) noteStart(e *account.Entry, k Key, from body.ConsumeFromWhere)
 	for id := range starts {
 		reading := s.readingOf(Key{Group: k.Group, Topic: k.Topic, QueueID: id})
 		if pulled := reading.Lowest(); pulled.IsSet {
-			starts[id] = min(starts[id], pulled.Offset)
+			low, _ := s.Bounds(k.Topic, id) // A client that wants the oldest message asks for offset 0.
+			starts[id] = min(starts[id], max(pulled.Offset, low))
 		}
 	}
 	lowerToKept(s.FirstKept, k.Topic, starts)
