@@ -33,6 +33,19 @@ func startTwoGroups(t *testing.T) (s *shell, a, b string) {
 	return s, a, b
 }
 
+func TestAFirstReadStartsItsGroupOnEveryBrokerGroup(t *testing.T) {
+	s, a, b := startTwoGroups(t)
+	for _, addr := range []string{a, b} {
+		s.OK(addr, code.SendMessage, testcluster.Send("Both", 0), []byte("x"))
+	}
+	s.ok("consume Both -g audit -count 1", "")
+	for _, addr := range []string{a, b} {
+		s.OK(addr, code.QueryConsumerOffset, &header.QueryConsumerOffsetRequest{
+			ConsumerGroup: "audit", Topic: "Both", SetZeroIfNotFound: header.Some(false),
+		}, nil)
+	}
+}
+
 // adminShows waits until the outputs of an mqadmin command match a pattern, whatever its exit code.
 func (s *shell) adminShows(line, pattern string) (text string) {
 	s.t.Helper()

@@ -227,10 +227,9 @@ func (r *reader) locate(ctx context.Context, c *cursor) (err error) {
 	if err == nil && c.next < 0 {
 		c.first = start
 		c.next = start
-		c.committed = start
-		if r.follow { // After a loss, a master takes back only the groups that it knows to read a topic.
-			c.committed = -1
-		}
+		// The start is committed too. A master keeps a backlog only for the groups that it knows to read a
+		// topic, and after a loss it takes back only those.
+		c.committed = -1
 	}
 	return err
 }
