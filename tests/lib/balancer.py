@@ -23,6 +23,7 @@ class Balancer(Process):
         super().__init__(directory, "haproxy", "-db", "-f", SHIPPED, "-f", "more.cfg", env=env)
         self.ip, self._others, (self._control,) = ip, others, free_ports(1)
         self._hosts = {f"replica{i}": host for i, host in enumerate(hosts, 1)}
+        self._pinned = ""
 
     def start(self) -> None:
         lines = ["global", "maxconn 2000", f"stats socket {self.ip}:{self._control} level admin"]
@@ -37,9 +38,15 @@ class Balancer(Process):
     def avoid(self, avoided: str) -> None:
         """Leads new connections to the other hosts. Open ones stay where they are."""
         for name, host in self._hosts.items():
+            is_off = host != self._pinned if self._pinned else host == avoided
             for backend, off in ("ready", "maint"), ("castor", "drain"):
-                command = f"set server {backend}/{name} state {off if host == avoided else 'ready'}"
+                command = f"set server {backend}/{name} state {off if is_off else 'ready'}"
                 expect(self._ask(command).strip(), "", f"HAProxy's answer to {command}")
+
+    def pin(self, host: str) -> None:
+        """Leads all new connections to one host from now on, whatever avoid is told."""
+        self._pinned = host
+        self.avoid("")
 
     def cut(self) -> None:
         """Closes all connections to the brokers."""

@@ -57,6 +57,8 @@ def apache_site(directory: Path) -> Iterator[dict[str, object]]:
 @contextlib.contextmanager
 def castor_site(directory: Path) -> Iterator[tuple[recommended.Recommended, dict[str, object]]]:
     with recommended.Recommended(directory, {**recommended.SUITE_KEYS, **BROKER_KEYS, **PROXY_KEYS}).start() as castor:
+        # A step ends when one connection can read its effect, so all must lead to one replica, which never crashes.
+        castor.balancer.pin(next(broker.ip for broker in castor.brokers[::-1] if broker is not castor.master()))
         castor.create_topic("Marks", 1)
         yield castor, {
             "name": "Castor", "nameServer": castor.namesrv.address, "broker": castor.entry().address,
