@@ -9,8 +9,7 @@
 // Apache RocketMQ dispatches, retries and delivers timers in the background. So a step ends only when its
 // effect can be read, and no line depends on how long that took. If the transcripts still differ, Apache's
 // side runs again. Castor's side does not, because a race there is a fault. It runs once more only for the
-// listed races of mayBeJudgedAgain and mayBeSentBackAgain, if a send was too slow or has an unknown outcome,
-// or if a master has crashed during a pop.
+// listed races of mayBeJudgedAgain and mayBeSentBackAgain, or if a send was too slow or has an unknown outcome.
 //
 // Where the manual lists a difference, Apache's side is driven so that it
 // gives Castor's result, or both sides avoid the case. Each such place names its row with side.allows.
@@ -18,7 +17,6 @@
 //	program_test.go    the steps, and how they are drawn
 //	side_test.go       runs a program on one side
 //	hold_test.go       the step in which a request is held
-//	crash_test.go      notices a crash during a pop
 //	moves_test.go      the steps that compete with a reset: late commits, suspensions, seeks and clones
 //	operator_test.go   the operator's steps
 //	remoting_test.go, pull_test.go, grpc_test.go, lite_test.go   the clients, which behave as Java's do

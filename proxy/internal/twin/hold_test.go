@@ -26,12 +26,12 @@ func (s *side) hold(st step) {
 	var got []delivery
 	status := ok
 	wait := func() {}
-	if request := s.poll(m, 0, s.batchSize(0), shortHold); holds && !wakes {
+	if request := m.poll(0, s.batchSize(0), shortHold); holds && !wakes {
 		wait = func() { got, status, _ = request() }
 	} else if wakes {
 		wait = func() {
 			for i := 0; i < maxEmptyHolds && status == ok && len(got) == 0; i++ {
-				got, status, _ = s.poll(m, 0, s.batchSize(0), longHold)()
+				got, status, _ = m.poll(0, s.batchSize(0), longHold)()
 				time.Sleep(time.Duration(i) * shortHold / 10)
 			}
 		}

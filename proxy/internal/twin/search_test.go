@@ -42,7 +42,6 @@ const (
 type site struct {
 	Name, NameServer, Broker, Proxy string
 	Authority                       string // The file of the certificate authority, if there is TLS.
-	Crashes                         string // A file that gets a byte before and after each crash of a master, or "".
 	Admin, User                     auth.Credentials
 
 	tls                   *tls.Config
@@ -75,7 +74,6 @@ func (at *site) dial(user auth.Credentials, h remoting.Handler) *remoting.Client
 // comparison runs programs on both sides.
 type comparison struct {
 	apache, castor func(program) transcript
-	logf           func(format string, args ...any)
 	// These count the runs of each side beyond the first of a program.
 	repeats, castorRepeats atomic.Int64
 }
@@ -91,11 +89,7 @@ func (c *comparison) difference(p program) string {
 	if p.pulls() {
 		isListedRace = mayBeSentBackAgain
 	}
-	mayHaveLostPop := got.popMetCrash && !slices.Equal(got.lines, want)
-	if mayHaveLostPop {
-		c.logf("A master has crashed during a pop, and the run is repeated: %s", describeDifference(p, got, want))
-	}
-	if mayHaveLostPop || isListedRace(got.lines, want) {
+	if isListedRace(got.lines, want) {
 		c.castorRepeats.Add(1)
 		got = c.castor(p)
 	}
@@ -142,7 +136,7 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 			return first
 		}
 	}
-	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1]), logf: t.Logf}
+	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1])}
 	selected := strings.Split(*onlyKinds, ",")
 	isUnknown := func(kind string) bool { return !slices.Contains(kinds, kind) }
 	if min(*runs, *firstSeed, *together, *maxReports) < 1 || slices.ContainsFunc(selected, isUnknown) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/message"
@@ -93,15 +92,12 @@ type side struct {
 	unfinished []delivery
 	hasRetried bool // A popped message is due again.
 	notes      []string
-
-	popMetCrash atomic.Bool // See poll.
 }
 
 // transcript is the record of a run. It has a line for each step, one before them and one after them.
 type transcript struct {
-	lines       []string
-	began       []time.Time // By line, so that a difference can be found in the servers' logs.
-	popMetCrash bool
+	lines []string
+	began []time.Time // By line, so that a difference can be found in the servers' logs.
 }
 
 // run returns the transcript of a program.
@@ -124,7 +120,7 @@ func (at *site) run(ctx context.Context, p program) transcript {
 			break
 		}
 	}
-	return transcript{lines, began, s.popMetCrash.Load()}
+	return transcript{lines, began}
 }
 
 // attempt returns the panic with which a step has given up.
@@ -430,7 +426,7 @@ func (s *side) readQueue(m consumer, queue, limit int) (got []delivery) {
 		repeats = 2
 	}
 	for range 2*s.sent + 10 {
-		list, status, more := s.poll(m, queue, s.batchSize(limit), 0)()
+		list, status, more := m.poll(queue, s.batchSize(limit), 0)()
 		got = append(got, list...)
 		switch {
 		case status != ok:

@@ -67,15 +67,11 @@ def castor_site(directory: Path) -> Iterator[tuple[recommended.Recommended, dict
             "user": user(recommended.USER, recommended.PASSWORD)}
 
 
-def replace_master(cluster: recommended.Recommended, turn: int, crashes: Path) -> None:
+def replace_master(cluster: recommended.Recommended, turn: int) -> None:
     if turn % 3 == 0:
         cluster.hand_over()
     elif turn % 3 == 1:
-        with crashes.open("ab", buffering=0) as marks:
-            marks.write(b"<")
-            cluster.kill_master()
-            marks.write(b">")
-        cluster.heal()
+        cluster.restart()
     else:
         cluster.fill_masters_disk()
 
@@ -83,13 +79,12 @@ def replace_master(cluster: recommended.Recommended, turn: int, crashes: Path) -
 def main(flags: list[str]) -> int:
     exit_on_sigterm()
     directory = Path(tempfile.mkdtemp(prefix="castor-twin-"))
-    program, sites, crashes = directory / "twin", directory / "sites.json", directory / "crashes"
+    program, sites = directory / "twin", directory / "sites.json"
     subprocess.run(["go", "test", "-c", "-vet=off", "-o", program, "./proxy/internal/twin"], cwd=REPOSITORY, check=True)
     with contextlib.ExitStack() as stack:
         apache = stack.enter_context(apache_site(directory / "apache"))
         cluster, castor = stack.enter_context(castor_site(directory / "castor"))
-        crashes.touch()
-        sites.write_text(json.dumps([apache, {**castor, "crashes": str(crashes)}]))
+        sites.write_text(json.dumps([apache, castor]))
         search = subprocess.Popen(
             [program, "-test.v", "-test.run=BothSides", f"-sites={sites}", *flags], cwd=directory)
         stack.callback(search.kill)
@@ -98,7 +93,7 @@ def main(flags: list[str]) -> int:
             try:
                 search.wait(SWITCH_SECONDS)
             except subprocess.TimeoutExpired:
-                replace_master(cluster, switches, crashes)
+                replace_master(cluster, switches)
                 switches += 1
     print(f"Castor's master was replaced {switches} times.")
     if search.returncode:
