@@ -47,6 +47,8 @@ class Balancer(Process):
         """Leads all new connections to one host from now on, whatever avoid is told."""
         self._pinned = host
         self.avoid("")
+        name = next(name for name, other in self._hosts.items() if other == host)
+        self._ask(f"disable health ready/{name}")  # No other host could take its clients while it is unready.
 
     def cut(self) -> None:
         """Closes all connections to the brokers."""
