@@ -84,7 +84,7 @@ func TestConsumerThatFailsNearlyEverythingRaisesAnAlert(t *testing.T) {
 
 func TestMessagesBeyondTheReadQueuesAreReportedWhoeverReads(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		b := startPopBroker(t, 4)
+		b := startPopBroker(t, 4, "startNewGroupsAtEnd", "true")
 		queues := func(read, write int32) string {
 			h := newTopic("T", write)
 			h.ReadQueueNums = read
