@@ -70,7 +70,8 @@ func (b *Broker) isCaughtUp() bool { return b.ha.HearsMaster() && b.readiness.Tr
 
 // isBehind implements rpc.Guard.IsBehind.
 func (b *Broker) isBehind() bool {
-	return b.store.Joining() || !b.ha.Role().IsMaster && !b.isCaughtUp()
+	isOutOfSync := !b.ha.Role().IsMaster && !b.isCaughtUp()
+	return isOutOfSync || b.store.Joining()
 }
 
 // endLease ends what rests on users that nothing has confirmed for too long. The pulls that a proxy or another

@@ -80,8 +80,11 @@ func (r *reader) open(ctx context.Context) error {
 		return err
 	}
 	_, err = r.client.Consumers(ctx, brokers, r.group)
-	mayNotList := adminclient.Code(err) == code.NoPermission
-	if err == nil || mayNotList && r.client.HasMembers(ctx, brokers, r.group) {
+	isRunning := err == nil
+	if adminclient.Code(err) == code.NoPermission {
+		isRunning = r.client.HasMembers(ctx, brokers, r.group)
+	}
+	if isRunning {
 		return fmt.Errorf("the consumer group %s has running consumers, which own its offsets; leave out -group",
 			r.group)
 	}

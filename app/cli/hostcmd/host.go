@@ -111,7 +111,8 @@ func (t *tool) look(ctx context.Context) (view, error) {
 func (v view) checkAdmitted() error {
 	for _, g := range v.Groups {
 		refusing := slices.IndexFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Refused })
-		if refusing >= 0 && !slices.ContainsFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Error == "" }) {
+		isShown := slices.ContainsFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Error == "" })
+		if refusing >= 0 && !isShown {
 			return fmt.Errorf("%s refuses this user: %s", g.Replicas[refusing].Addr, g.Replicas[refusing].Error)
 		}
 	}
