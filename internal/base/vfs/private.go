@@ -23,8 +23,17 @@ func (p Private) WriteFileAtomic(path string, data []byte) error {
 	if _, err := os.Stat(path); err == nil {
 		return p.OS.WriteFileAtomic(path, data)
 	}
-	_ = os.Remove(path + TempSuffix) // Another user may have opened a remnant.
-	return writeFileAtomic(osWithPerm{p.OS, filePerm &^ othersPerm}, path, data)
+	const perm = filePerm &^ othersPerm
+	temp := path + TempSuffix
+	_ = os.Remove(temp) // A remnant may be another user's. If it stays, the next step fails.
+	file, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	if err != nil {
+		return err
+	}
+	if err := file.Close(); err != nil {
+		return err
+	}
+	return writeFileAtomic(osWithPerm{p.OS, perm}, path, data)
 }
 
 // Protect closes a directory to other users if it is still empty. OS then gives the same protection to
