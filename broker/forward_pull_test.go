@@ -56,3 +56,33 @@ func TestUnknownConsumersNeedFreeWorkersAndCastorsMaster(t *testing.T) {
 	check.Equal(t, "with half of them busy", rpc.ForwardsStrangers(false, 32), false)
 	check.Equal(t, "behind a Java master", rpc.ForwardsStrangers(true, 0), false)
 }
+
+// Programs that copy a queue ask for its end, and take a pull that finds nothing before it for a fault.
+func TestAFollowerServesAQueueUpToTheEndThatItHasNamed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.putGroupAt("G", "T", 0)
+		p := g.follower.client
+		for offset := int64(1); offset < 4; offset++ {
+			time.Sleep(time.Second)
+			g.master.client.send("T", 0, "last")
+			end := p.offsetOf(code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: "T"})
+			check.Equal(t, "the end", end, fmt.Sprint(offset+1))
+			reply := p.ok(code.PullMessage, pullRequest("G", "T", 0, offset), nil)
+			check.Equal(t, "messages", fmt.Sprint(bodies(p.records(reply.Body))), "[last]")
+		}
+	})
+}
+
+func TestAFollowerNamesTheEndOfAStaticQueueAtOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, map[string]string{"brokerName": "b"})
+		g.master.client.ok(code.UpdateAndCreateStaticTopic, newTopic("S", 1), `{"bname":"b","topic":"S","epoch":1,
+			"scope":"__global__","totalQueues":1,"hostedQueues":{"0":[{"bname":"b","logicOffset":100,"endOffset":-1}]}}`)
+		time.Sleep(time.Second)
+		began := time.Now()
+		end := g.follower.client.offsetOf(code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: "S"})
+		check.Equal(t, "the end", end, "100")
+		check.Equal(t, "at once", time.Since(began) < 100*time.Millisecond, true)
+	})
+}

@@ -32,7 +32,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	b.server.Forwarder = rpc.Forwarder{
 		Adapter: adapter, HA: b.ha, Readiness: b.readiness, Journal: b.journal, Client: b.client,
 		Lane: rpc.NewForwardLane(cfg), BrokerName: cfg.BrokerName, Config: config, Joining: b.store.Joining,
-		ServedBeforeCommit: b.offsets.ServedBeforeCommit, Level: b.store.Level,
+		ServedBeforeCommit: b.offsets.ServedBeforeCommit, Bounds: b.offsets.Bounds, Level: b.store.Level,
 	}
 	b.server.Ready = func() bool { return b.metrics.Ready() == nil }
 	b.server.ReleasePolls = b.polls.AbortAll

@@ -42,7 +42,7 @@ func (r *Request) PassOn(mark string) error {
 // other server has carried it out is unknown.
 func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark string, h header.Appender) error {
 	if !r.IsOneway() {
-		return cl.ForwardAndWait(ctx, addr, r, mark, h)
+		return cl.ForwardAndWait(ctx, addr, r, mark, h, nil)
 	}
 	c, err := cl.Conn(ctx, addr)
 	if err == nil {
@@ -68,8 +68,10 @@ func (r *Request) Acknowledge() {
 
 // ForwardAndWait is ForwardWith, but asks for a reply to a one-way request too, and so can report
 // that it was not served. It keeps the Doubt of a send, which marks the later copies and applies to
-// the answer that the client gets.
-func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, mark string, h header.Appender) error {
+// the answer that the client gets. Unless hold is nil, that answer waits for it to return.
+func (cl *Client) ForwardAndWait(
+	ctx context.Context, addr string, r *Request, mark string, h header.Appender, hold func(*Request, *Reply),
+) error {
 	c, err := cl.Conn(ctx, addr)
 	if err != nil {
 		return err
@@ -101,6 +103,9 @@ func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, m
 			return reply.Err()
 		}
 		rc = rocketmq.QuotaCode(r.Version) // The other server has seen this one's version.
+	}
+	if hold != nil {
+		hold(r, reply)
 	}
 	r.Reply(rc, string(reply.Remark), forwarded{Command: &reply.Command}, reply.Body)
 	return nil

@@ -54,8 +54,9 @@ type Forwarder struct {
 	Joining func() bool
 	// Level returns the format level of the store.
 	Level func() format.Level
-	// ServedBeforeCommit is that of offset.Service.
+	// ServedBeforeCommit and Bounds are those of offset.Service.
 	ServedBeforeCommit func(offset.Key) []offset.Served
+	Bounds             func(topic string, queueID int32) (minOffset, maxOffset int64)
 
 	writes onewayWrites
 }
@@ -76,6 +77,9 @@ func LimitFrames(client *remoting.Client, config func() *conf.Broker) {
 
 // Busy reports whether any request is waiting for a master or for its answer.
 func (f *Forwarder) Busy() bool { return f.Lane.Busy() > 0 }
+
+// sparesWorkers reports whether the lane has workers for what can do without them. Half are left to sends.
+func sparesWorkers(busy int) bool { return busy < forwardWorkers/2 }
 
 // MasterOnly wraps a handler that must run on the master.
 func (f *Forwarder) MasterOnly(serve ServeFunc) ServeFunc {

@@ -117,14 +117,14 @@ func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Re
 	if err != nil {
 		return err
 	}
-	// Apache's brokers and early releases observe no deadline. They leave some requests unanswered.
-	send := f.Client.ForwardWith
-	if !h.deadline.At.IsZero() {
-		send = f.Client.ForwardAndWait
+	if h.deadline.At.IsZero() {
+		// Apache's brokers and early releases observe no deadline. They leave some requests unanswered.
+		err = f.Client.ForwardWith(ctx, addr, r, rocketmq.HopField, h)
+	} else {
 		h.oneway = isOnewayForClient(r)
 		h.holdFor = holdLimit(r)
+		err = f.Client.ForwardAndWait(ctx, addr, r, rocketmq.HopField, h, f.awaitQueueEnd)
 	}
-	err = send(ctx, addr, r, rocketmq.HopField, h)
 	if !isSettled(err) {
 		f.awaitSettled(h)
 	}

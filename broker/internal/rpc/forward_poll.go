@@ -42,9 +42,9 @@ func holdLimit(r *remoting.Request) time.Duration {
 }
 
 // ForwardsStrangers reports whether a replica with some busy workers passes on the pulls of consumers that it
-// does not know. They leave half of the workers to sends. A Java master would apply any member's filter.
+// does not know. A Java master would apply any member's filter.
 func ForwardsStrangers(followsJava bool, busy int) bool {
-	return !followsJava && busy < forwardWorkers/2
+	return !followsJava && sparesWorkers(busy)
 }
 
 // isFromStranger reports whether a replica has passed on a pull whose consumer it does not know.

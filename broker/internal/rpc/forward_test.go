@@ -31,3 +31,21 @@ func TestProbeWaitsForAMasterThatIsHeardMeanwhile(t *testing.T) {
 		})
 	}
 }
+
+func TestAWorkerWaitsOnlyBrieflyAndWhileItIsSpare(t *testing.T) {
+	for name, c := range map[string]struct {
+		busy             int
+		holdsAfter, want time.Duration
+	}{
+		"at once": {},
+		"soon":    {holdsAfter: 7 * time.Millisecond, want: 7 * time.Millisecond},
+		"never":   {holdsAfter: time.Hour, want: readForwardTimeout},
+		"crowded": {busy: forwardWorkers / 2, holdsAfter: time.Hour},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			awaitWithSpareWorker(func() int { return c.busy }, func() bool { return time.Since(began) >= c.holdsAfter })
+			check.Equal(t, name, time.Since(began), c.want)
+		})
+	}
+}
