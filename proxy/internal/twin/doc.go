@@ -17,6 +17,7 @@
 //	program_test.go    the steps, and how they are drawn
 //	side_test.go       runs a program on one side
 //	hold_test.go       the step in which a request is held
+//	switch_test.go     what the clients do after a change of master
 //	moves_test.go      the steps that compete with a reset: late commits, suspensions, seeks and clones
 //	operator_test.go   the operator's steps
 //	remoting_test.go, pull_test.go, grpc_test.go, lite_test.go   the clients, which behave as Java's do

@@ -203,7 +203,13 @@ func (s *side) stored(topic string) (texts []string) {
 
 func (s *side) awaitMembers(n int) {
 	if !s.usesGRPC() || !s.allows(listedClients) {
-		s.await("the list of members", func() bool { return len(s.memberIDs(s.operator)) == n })
+		s.await("the list of members", func() bool {
+			isComplete := len(s.memberIDs(s.operator)) == n
+			if !isComplete {
+				s.followSwitch()
+			}
+			return isComplete
+		})
 	}
 }
 

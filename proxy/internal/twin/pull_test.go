@@ -38,6 +38,9 @@ func (s *side) place(queue int, more ...any) []any {
 func (p *puller) rebalance() (queues []int) {
 	p.beatIfDue()
 	ids := p.memberIDs(p.client)
+	for len(ids) != len(p.running()) && p.followSwitch() {
+		ids = p.memberIDs(p.client)
+	}
 	for queue := range p.readQueues {
 		isOwn := len(ids) > 0 && ids[queue%len(ids)] == p.id
 		if isOwn || p.kind == broadcast {

@@ -82,6 +82,7 @@ type side struct {
 	joins, sent  int
 	beforeSendMs int64 // A time just before the latest send, at which nothing was stored.
 	version      int64 // Of the subscription.
+	knownEpoch   int32 // See followSwitch.
 
 	readQueues, writeQueues, permission int
 	isEnabled                           bool
@@ -198,6 +199,7 @@ func (s *side) do(st step) {
 
 func (s *side) begin() {
 	s.version, s.readQueues, s.writeQueues = time.Now().UnixMilli(), 2, 2
+	s.knownEpoch = s.epoch()
 	s.operate(step{verb: "open"})
 	s.beginBackup()
 	s.producer = remotingProducer{s}
@@ -429,6 +431,7 @@ func (s *side) readQueue(m consumer, queue, limit int) (got []delivery) {
 		list, status, more := m.poll(queue, s.batchSize(limit), 0)()
 		got = append(got, list...)
 		switch {
+		case !more && len(list) == 0 && s.followSwitch():
 		case status != ok:
 			s.note("queue %d: %s", queue, status)
 			return got

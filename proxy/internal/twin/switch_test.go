@@ -1,0 +1,28 @@
+package twin
+
+// followSwitch reports whether the master has been replaced since the last call. An answer of that time says nothing
+// final: a pop can end empty, and a master that was restarted knows no member before its next heartbeat. Clients keep
+// their queues and ask again. The members here send that heartbeat at once, so that no line depends on its time.
+func (s *side) followSwitch() bool {
+	if s.Name == apacheName {
+		return false
+	}
+	s.settle() // The clients' broker then has a record of the present master.
+	known := s.knownEpoch
+	s.knownEpoch = s.epoch()
+	if s.knownEpoch == known {
+		return false
+	}
+	for _, m := range s.running() {
+		if member, isRemoting := m.(interface{ beatIfConnected() }); isRemoting {
+			member.beatIfConnected()
+		}
+	}
+	return true
+}
+
+func (m *remotingMember) beatIfConnected() {
+	if m.client != nil {
+		m.announce()
+	}
+}
