@@ -73,4 +73,4 @@ def _set_resting(servers: Broker | Group | Proxied, resting: bool) -> None:
         cluster.broker.send_signal(signal.SIGSTOP if resting else signal.SIGCONT)
         return
     for server in *cluster.brokers, *cluster.controllers:  # A stopped group would elect another master.
-        Path(f"/proc/{server.process.pid}/autogroup").write_text("19" if resting else "0")
+        server.set_nice(19 if resting else 0)

@@ -81,6 +81,10 @@ class Process:
     def log(self) -> str:
         return (self.directory / "out").read_text(errors="replace")
 
+    def set_nice(self, nice: int) -> None:
+        """Sets the weight of the process and its children against other sessions, from 0 for a full one to 19."""
+        Path(f"/proc/{self.process.pid}/autogroup").write_text(str(nice))
+
     def send_signal(self, how: int) -> None:
         """Signals the process but not its children, such as a port keeper."""
         self.process.send_signal(how)

@@ -20,6 +20,7 @@ from tests.lib.servers import LOOPBACK
 from tests.lib.suites import exit_on_sigterm
 
 SWITCH_SECONDS = 30
+APACHE_NICE = 7
 # The programs decide their transactions themselves.
 BROKER_KEYS: Fields = {
     "timerWheelEnable": "true", "transactionTimeOut": 3600_000, "autoCreateTopicEnable": "false",
@@ -50,6 +51,9 @@ def apache_site(directory: Path) -> Iterator[dict[str, object]]:
         proxy = apache.add_proxy({**PROXY_KEYS, **APACHE_PROXY_KEYS})
         apache.start().create_topic("Marks", 1)
         proxy.start()
+        # One host of Castor serves all clients. Starved of processors, it would leave its group and disconnect them.
+        for server in apache.broker, proxy:
+            server.set_nice(APACHE_NICE)
         yield {"name": "Apache", "nameServer": apache.namesrv.address, "broker": apache.broker.address,
                "proxy": proxy.address}
 
