@@ -77,7 +77,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	}
 	err = s.commitMoves(term, req.Group, req.Topic, func(e *account.Entry) {
 		// The operator chooses where a new group begins, perhaps queue by queue, so young queues are not owed.
-		s.noteStart(e, Key{Group: req.Group, Topic: req.Topic}, body.ConsumeFromTimestamp)
+		s.noteStart(e, Key{Group: req.Group, Topic: req.Topic}, fromEnds)
 		req.ID = s.addReset(e, req, req.Topic, targets)
 		for topic, targets := range retries {
 			s.addReset(e, req, topic, targets)

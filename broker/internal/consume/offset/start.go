@@ -104,8 +104,8 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 // RecordFirstPop is for a group that is new to a topic. Its offsets follow its pops with a delay.
 func (s *Service) RecordFirstPop(group, topic string) {
 	from := body.ConsumeFromLastOffset
-	if !s.Config().InitPopOffsetByCheckMsgInMem { // Young queues then begin at their ends too.
-		from = body.ConsumeFromTimestamp
+	if !s.Config().InitPopOffsetByCheckMsgInMem {
+		from = fromEnds
 	}
 	s.writeAccount(func(e *account.Entry) { s.noteStart(e, Key{Group: group, Topic: topic}, from) })
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
+// fromEnds lets a group begin every queue at its end, also a young one, as it does if it starts at a time.
+const fromEnds = body.ConsumeFromTimestamp
+
 // Starter says where a consumer group without offsets begins to read. It stands apart from Service
 // because the registry of sessions asks it, and Service needs that registry.
 type Starter struct {
@@ -30,7 +33,7 @@ func (s Starter) FirstOffsets(topic string, from body.ConsumeFromWhere) state.St
 	if queues == nil {
 		return ""
 	}
-	skipsRecent := from == body.ConsumeFromTimestamp || s.Config().StartNewGroupsAtEnd
+	skipsRecent := from == fromEnds || s.Config().StartNewGroupsAtEnd
 	offsets := map[int32]int64{}
 	for _, q := range queues.Queues() {
 		low, _ := s.Store.MinOffset(q)
@@ -42,7 +45,7 @@ func (s Starter) FirstOffsets(topic string, from body.ConsumeFromWhere) state.St
 			offsets[q.ID] = end
 		}
 	}
-	if from != body.ConsumeFromTimestamp {
+	if from != fromEnds {
 		lowerToKept(s.FirstKept, topic, offsets)
 	}
 	return state.EncodeStarts(offsets)
