@@ -193,6 +193,38 @@ func TestAnotherProgramsFileIsNotBlamedOnUnreadMessages(t *testing.T) {
 	}
 }
 
+// Another program's file keeps the disk short whatever retention deletes. The segment that is being written cannot
+// go, so copies of its messages would only fill it.
+func TestOnlyCompleteSegmentsAreCopiedOnADiskThatStaysShort(t *testing.T) {
+	for name, wait := range map[string]func(b *smallBroker){
+		"owed": func(b *smallBroker) { b.client.send("T", 0, bulk) },
+		"kept": func(b *smallBroker) {
+			b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
+			b.client.send("T", 0, bulk)
+		},
+		"timer": func(b *smallBroker) { b.client.send("Timers", 0, bulk, "TIMER_DELAY_SEC", "86400") },
+	} {
+		for unowed, complete := range map[int]int64{3: 0, 20: 1} {
+			t.Run(fmt.Sprint(name, "/", unowed), func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) {
+					b := startOwing(t, nil)
+					wait(b)
+					b.client.ok(code.UpdateAndCreateTopic, newTopic("Unread", 1), nil)
+					for range unowed {
+						b.client.send("Unread", 0, bulk)
+					}
+					end := b.store.Log.End()
+					other := check.Must(b.mem.Create("/other"))
+					check.NoError(t, other.Allocate(0, 53*smallSegment-b.usedBytes()))
+					time.Sleep(time.Minute)
+					check.Equal(t, "copies", (b.store.Log.End()-end)/bulkBytes, complete)
+					check.Equal(t, "deleted segments", b.store.Log.Min()/smallSegment, complete)
+				})
+			})
+		}
+	}
+}
+
 func TestRefusalForUnreadMessagesLogsTheProducer(t *testing.T) {
 	for _, isKept := range []bool{false, true} {
 		t.Run(fmt.Sprint("kept=", isKept), func(t *testing.T) {

@@ -162,7 +162,9 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 	if m.Store.Forked() { // No copy would be confirmed.
 		return waitingInterval, nil
 	}
-	for spare < limit && isWorthCopying(rooms, spare, m.CommitLog.End(), segmentSize, totalOf(sizes)+pinned) {
+	// Only whole segments are granted. Copies from the one that is being written would land in it again, without end.
+	whole := limit - limit%segmentSize
+	for spare < whole && isWorthCopying(rooms, spare, m.CommitLog.End(), segmentSize, totalOf(sizes)+pinned) {
 		before := spare
 		if err := m.Copies.CopyUnread(ctx, m.term, copyable(list), spare+segmentSize); err != nil {
 			return waitingInterval, fmt.Errorf("copy the unread messages at offset %d: %w", spare, err)
