@@ -108,7 +108,9 @@ func (r *reader) visitIfNew(ctx context.Context, brokers []adminclient.Broker) {
 		creates = creates && err == nil && len(known) == 0
 	}
 	if creates {
-		r.remarkf("there is no consumer group %s, so this creates it; castor consumer delete removes it", r.group)
+		r.remarkf("there is no consumer group %s, so this creates it for a quick look. It raises no alert, and a full "+
+			"disk does not spare its messages, until you run castor consumer create; castor consumer delete removes it",
+			r.group)
 	}
 }
 

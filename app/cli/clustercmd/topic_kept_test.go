@@ -60,7 +60,7 @@ func TestUnsubscribe(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.expect("topic create Invoices -keep-unread", 0)
 		d.expect("produce Invoices < one\ntwo\nthree", 0)
-		d.expect("consume Invoices -group look", 0, "no consumer group look, so this creates it")
+		d.expect("consume Invoices -group look", 0, "no consumer group look, so this creates it", "full disk")
 		d.expect("consumer reset look -topic Invoices -to earliest -yes", 0)
 		d.expect("topic show Invoices", 0, "look is behind in Invoices", "!-keep-unread=false")
 		d.expect("consumer unsubscribe look", 1, "-topic")
