@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -140,6 +141,22 @@ func TestHeldRequestEndsIfTheFirstHeartbeatBringsAnotherFilter(t *testing.T) {
 		c.subscribe("b")
 		c.sendTags("b")
 		check.Equal(t, "with the former filter", c.await(held), "")
+		check.Equal(t, "with the new one", c.await(c.poll(c.filter)), "b")
+	})
+}
+
+// A proxy repeats a held pop at the next master, which has by then had its first heartbeat, and the next message.
+func TestRepeatedPopEndsIfTheFirstHeartbeatHasBroughtAnotherFilter(t *testing.T) {
+	withChangingConsumer(t, func(t *testing.T, c *changingConsumer) {
+		if c.request != "pop" {
+			return
+		}
+		c.subscribe("b")
+		c.sendTags("b")
+		h := popHeader(popWhere(session.TypeTag, "a"))
+		h.Topic, h.PollTime = "Lanes", 15_000
+		repeated := c.post(code.PopMessage, rocketmq.WithFields(h, rocketmq.WaitedField, "500"), nil)
+		check.Equal(t, "with the former filter", c.await(repeated), "")
 		check.Equal(t, "with the new one", c.await(c.poll(c.filter)), "b")
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -129,11 +130,11 @@ func (r *request) Admit() error {
 
 // hasFormerFilter reports whether the consumer has changed its filter since it has sent the request.
 func (r *request) hasFormerFilter() bool {
-	since := r.began
+	var overtaking time.Duration
 	if r.wasParked {
-		since = since.Add(-session.Overtaking)
+		overtaking = session.Overtaking
 	}
-	changed := r.master.Sessions.ChangedAfter(r.Group, r.Call.Consumer(), r.Topic, since)
+	changed := r.master.Sessions.ChangedAfter(r.Group, r.Call.Consumer(), r.Topic, r.began, overtaking)
 	return changed != nil && !changed.SameFilter(r.subscription)
 }
 

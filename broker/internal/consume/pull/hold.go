@@ -29,7 +29,7 @@ type heldPull struct {
 func (s *Service) newHeldPull(call brokerapi.Call, req *brokerapi.PullRequest, r read, done completion) heldPull {
 	call.MayBlock = false
 	return heldPull{
-		read: r, service: s, done: done, call: call, since: s.Clock.Now().Add(-session.Overtaking),
+		read: r, service: s, done: done, call: call, since: s.Clock.Now(),
 		member: s.Sessions.Membership(r.key.Group, call.Consumer()),
 		request: brokerapi.PullRequest{
 			GroupQueue: r.key, Lite: req.Lite, HasExpression: req.HasExpression,
@@ -134,7 +134,7 @@ func (h *heldPull) isStillAdmitted() bool {
 	if err != nil || !a.sub.SameFilter(h.own) || !s.Meta.Readable(h.key.Group, h.key.Topic) {
 		return false
 	}
-	switch changed := s.Sessions.ChangedAfter(h.key.Group, a.consumer, h.key.Topic, h.since); {
+	switch changed := s.Sessions.ChangedAfter(h.key.Group, a.consumer, h.key.Topic, h.since, session.Overtaking); {
 	case changed == nil:
 		return true
 	case h.request.HasExpression:

@@ -41,9 +41,11 @@ func (g *Group) noteChanges(m, previous *Member, now time.Time) {
 	}
 }
 
-// ChangedAfter returns a member's subscription to a topic if its filter may have changed after a time, and
-// otherwise nil. s may be nil.
-func (r *Registry) ChangedAfter(group string, s brokerapi.Session, topic string, t time.Time) *Subscription {
+// ChangedAfter returns a member's subscription to a topic if its filter may have changed after a request began, or
+// at most overtaking before, and otherwise nil. s may be nil.
+func (r *Registry) ChangedAfter(
+	group string, s brokerapi.Session, topic string, began time.Time, overtaking time.Duration,
+) *Subscription {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	g := r.consumers[group]
@@ -51,9 +53,9 @@ func (r *Registry) ChangedAfter(group string, s brokerapi.Session, topic string,
 		return nil
 	}
 	switch m := g.members[s]; {
-	case m.changes[topic].at.After(t):
+	case m.changes[topic].at.After(began.Add(-overtaking)):
 		return m.changes[topic].to
-	case m.joinedAt.After(t.Add(Overtaking)): // After a reconnection, requests come before the first heartbeat.
+	case m.joinedAt.After(began): // After a reconnection, requests come before the first heartbeat.
 		return m.subscriptions[topic]
 	}
 	return nil
