@@ -78,7 +78,8 @@ func TestAFollowerNamesTheEndOfAStaticQueueAtOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startTrio(t, map[string]string{"brokerName": "b"})
 		g.master.client.ok(code.UpdateAndCreateStaticTopic, newTopic("S", 1), `{"bname":"b","topic":"S","epoch":1,
-			"scope":"__global__","totalQueues":1,"hostedQueues":{"0":[{"bname":"b","logicOffset":100,"endOffset":-1}]}}`)
+			"scope":"__global__","totalQueues":1,
+			"hostedQueues":{"0":[{"bname":"b","logicOffset":100,"endOffset":-1}]}}`)
 		time.Sleep(time.Second)
 		began := time.Now()
 		end := g.follower.client.offsetOf(code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: "S"})
