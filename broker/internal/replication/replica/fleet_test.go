@@ -72,6 +72,9 @@ func newFleet(t *testing.T) *fleet {
 	f := &fleet{t: t, members: map[int64]*member{}, via: map[string]string{}}
 	t.Cleanup(func() {
 		for _, m := range f.members {
+			if t.Failed() {
+				t.Logf("member %d: %+v, errors %+v", m.id, m.node.Status(), m.logs.All())
+			}
 			m.end()
 		}
 	})

@@ -104,6 +104,7 @@ func TestReplicasRepairEachOtherWithoutAMaster(t *testing.T) {
 		m.fs.SetFree(1 << 30)
 		check.Equal(t, "the log", check.Must(m.node.sumOf(end, int(end))), want)
 	}
+	f.await("a replica that can be elected", func() bool { return !master.node.Report().Suspended })
 	f.elect(1).put("T", 1)
 	f.inSync(master, f.members[2])
 	f.same(f.members[1], f.members[2])
