@@ -225,6 +225,25 @@ func TestOnlyCompleteSegmentsAreCopiedOnADiskThatStaysShort(t *testing.T) {
 	}
 }
 
+// Each kind takes half of the log, so neither alone shows that copies would free nothing.
+func TestKeptAndOwedMessagesAreNotCopiedWithoutEnd(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startOwing(t, nil)
+		b.client.ok(code.UpdateAndCreateTopic, keptTopic("Kept"), nil)
+		for range 30 {
+			b.client.send("T", 0, bulk)
+			b.client.send("Kept", 0, bulk)
+		}
+		other := check.Must(b.mem.Create("/other"))
+		check.NoError(t, other.Allocate(0, 52*smallSegment-b.usedBytes()))
+		time.Sleep(time.Minute)
+		end := b.store.Log.End()
+		time.Sleep(time.Minute)
+		check.Equal(t, "copies in the second minute", (b.store.Log.End()-end)/bulkBytes, 0)
+		check.Equal(t, "messages", len(b.readable("T"))+len(b.readable("Kept")), 60)
+	})
+}
+
 func TestRefusalForUnreadMessagesLogsTheProducer(t *testing.T) {
 	for _, isKept := range []bool{false, true} {
 		t.Run(fmt.Sprint("kept=", isKept), func(t *testing.T) {

@@ -49,6 +49,8 @@ type Deps struct {
 	ExpiredMs func() int64
 	// OtherPins returns the size of the pinned messages.
 	OtherPins func() int64
+	// IsKept reports whether a topic has keep.unread.
+	IsKept func(topic string) bool
 }
 
 // Service implements journal.MasterService. It is safe for concurrent use.
@@ -153,7 +155,7 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 	if rest.group != "" { // No copy frees any of the log from there on.
 		sizes = append(sizes, size{rest.topic, rest.group, m.CommitLog.End() - rest.oldest})
 	}
-	pinned := m.OtherPins()
+	pinned := m.OtherPins() + m.onlyKept(sizes)
 	segmentSize := m.CommitLog.SegmentSize()
 	m.report.Store(new(judge(sizes, pinned, capacity, segmentSize, m.Pins.IsShort())))
 	if spare >= limit {
@@ -174,6 +176,17 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	return waitingInterval, err
+}
+
+// onlyKept returns the size of what keep.unread keeps beyond the backlogs. That needs copies too.
+func (m *master) onlyKept(sizes []size) int64 {
+	bytes := m.Pins.Unread.Load()
+	for _, s := range sizes {
+		if m.IsKept(s.topic) {
+			bytes -= s.bytes
+		}
+	}
+	return max(bytes, 0)
 }
 
 // grant sets Spare to the start of the first segment that a backlog needs, and at most to limit.
