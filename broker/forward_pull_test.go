@@ -74,6 +74,22 @@ func TestAFollowerServesAQueueUpToTheEndThatItHasNamed(t *testing.T) {
 	})
 }
 
+func TestAFollowerThatGetsNoLogNamesTheEndAtOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, map[string]string{"groupAddress": ""})
+		g.master.putGroupAt("G", "T", 0)
+		g.takeDetour()
+		g.follower.holdBack(g.master)
+		g.master.holdBack(g.follower)
+		time.Sleep(5 * time.Second)
+		g.master.client.send("T", 1, "unseen")
+		began := time.Now()
+		end := g.follower.client.offsetOf(code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: "T", QueueID: 1})
+		check.Equal(t, "the end", end, "1")
+		check.Equal(t, "at once", time.Since(began) < 100*time.Millisecond, true)
+	})
+}
+
 func TestAFollowerNamesTheEndOfAStaticQueueAtOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startTrio(t, map[string]string{"brokerName": "b"})

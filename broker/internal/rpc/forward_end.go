@@ -25,16 +25,16 @@ func (f *Forwarder) awaitQueueEnd(r *remoting.Request, reply *remoting.Reply) {
 	if f.Adapter.Static.Translates(queue.Topic, queue.Lo) { // The offset is not one of a local queue.
 		return
 	}
-	awaitWithSpareWorker(f.Lane.Busy, func() bool {
+	awaitWithSpareWorker(f.Lane.Busy, r.Age(), func() bool {
 		_, local := f.Bounds(queue.Topic, queue.QueueID)
-		return local >= end.Offset
+		return local >= end.Offset || !f.HA.HearsMaster()
 	})
 }
 
 // awaitWithSpareWorker waits for a condition. That occupies a worker which sends need too, so it ends after
-// readForwardTimeout, or when few workers are left.
-func awaitWithSpareWorker(busy func() int, holds func() bool) {
-	deadline := time.Now().Add(readForwardTimeout)
+// readForwardTimeout, or when few workers are left. It also ends while the client of a request of that age still waits.
+func awaitWithSpareWorker(busy func() int, age time.Duration, holds func() bool) {
+	deadline := time.Now().Add(min(readForwardTimeout, forwardTimeout-age))
 	for !holds() && sparesWorkers(busy()) && time.Now().Before(deadline) {
 		time.Sleep(queueEndInterval)
 	}

@@ -34,17 +34,19 @@ func TestProbeWaitsForAMasterThatIsHeardMeanwhile(t *testing.T) {
 
 func TestAWorkerWaitsOnlyBrieflyAndWhileItIsSpare(t *testing.T) {
 	for name, c := range map[string]struct {
-		busy             int
-		holdsAfter, want time.Duration
+		busy                  int
+		age, holdsAfter, want time.Duration
 	}{
 		"at once": {},
 		"soon":    {holdsAfter: 7 * time.Millisecond, want: 7 * time.Millisecond},
 		"never":   {holdsAfter: time.Hour, want: readForwardTimeout},
+		"old":     {age: forwardTimeout - time.Millisecond, holdsAfter: time.Hour, want: time.Millisecond},
 		"crowded": {busy: forwardWorkers / 2, holdsAfter: time.Hour},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			awaitWithSpareWorker(func() int { return c.busy }, func() bool { return time.Since(began) >= c.holdsAfter })
+			holds := func() bool { return time.Since(began) >= c.holdsAfter }
+			awaitWithSpareWorker(func() int { return c.busy }, c.age, holds)
 			check.Equal(t, name, time.Since(began), c.want)
 		})
 	}
