@@ -113,7 +113,10 @@ func (at *site) run(ctx context.Context, p program) transcript {
 	for _, st := range slices.Concat([]step{{verb: "begin"}}, p.steps, []step{{verb: "end"}}) {
 		s.notes = nil
 		began = append(began, time.Now())
-		err := attempt(func() { s.do(st) })
+		err := attempt(func() {
+			s.noticeSwitch() // An earlier switch excuses nothing in this step.
+			s.do(st)
+		})
 		names := strings.NewReplacer(s.topic, "T", s.group, "G")
 		lines = append(lines, names.Replace(fmt.Sprint(st, " ", strings.Join(s.notes, "; "))))
 		if err != nil { // The name of the side keeps two broken runs from being equal.
@@ -199,7 +202,6 @@ func (s *side) do(st step) {
 
 func (s *side) begin() {
 	s.version, s.readQueues, s.writeQueues = time.Now().UnixMilli(), 2, 2
-	s.knownEpoch = s.epoch()
 	s.operate(step{verb: "open"})
 	s.beginBackup()
 	s.producer = remotingProducer{s}
@@ -431,7 +433,7 @@ func (s *side) readQueue(m consumer, queue, limit int) (got []delivery) {
 		list, status, more := m.poll(queue, s.batchSize(limit), 0)()
 		got = append(got, list...)
 		switch {
-		case !more && len(list) == 0 && s.followSwitch():
+		case !more && len(list) == 0 && mayBeOfSwitch(status) && s.followSwitch():
 		case status != ok:
 			s.note("queue %d: %s", queue, status)
 			return got

@@ -1,6 +1,13 @@
 package twin
 
-// followSwitch reports whether the master has been replaced since the last call. An answer of that time says nothing
+import "github.com/castor-mq/castor/remoting/code"
+
+// mayBeOfSwitch reports whether a switch can explain the status of a read without messages.
+func mayBeOfSwitch(status string) bool {
+	return status == ok || status == code.SubscriptionNotExist.String()
+}
+
+// followSwitch reports whether the master has been replaced during the step. An answer of that time says nothing
 // final: a pop can end empty, and a master that was restarted knows no member before its next heartbeat. Clients keep
 // their queues and ask again. The members here send that heartbeat at once, so that no line depends on its time.
 func (s *side) followSwitch() bool {
@@ -8,6 +15,11 @@ func (s *side) followSwitch() bool {
 		return false
 	}
 	s.settle() // The clients' broker then has a record of the present master.
+	return s.noticeSwitch()
+}
+
+// noticeSwitch reports whether the epoch has changed since the last call, and then has the members send heartbeats.
+func (s *side) noticeSwitch() bool {
 	known := s.knownEpoch
 	s.knownEpoch = s.epoch()
 	if s.knownEpoch == known {
