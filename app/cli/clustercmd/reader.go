@@ -109,8 +109,7 @@ func (r *reader) visitIfNew(ctx context.Context, brokers []adminclient.Broker) {
 	}
 	if creates {
 		r.remarkf("there is no consumer group %s, so this creates it for a quick look. It raises no alert, and a full "+
-			"disk does not spare its messages, until you run castor consumer create; castor consumer delete removes it",
-			r.group)
+			"disk does not spare its messages; castor consumer delete removes it", r.group)
 	}
 }
 
