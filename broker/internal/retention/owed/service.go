@@ -182,7 +182,7 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 func (m *master) onlyKept(sizes []size) int64 {
 	bytes := m.Pins.Unread.Load()
 	for _, s := range sizes {
-		if m.IsKept(s.topic) {
+		if m.IsKept(s.topic) || rocketmq.IsGroupTopic(s.topic) { // Retries and dead letters may be kept too.
 			bytes -= s.bytes
 		}
 	}
