@@ -29,18 +29,23 @@ type changingConsumer struct {
 // withChangingConsumer runs a test for each kind of request, at the master and at a follower.
 func withChangingConsumer(t *testing.T, test func(*testing.T, *changingConsumer)) {
 	for _, request := range []string{"pull", "pull with its filter", "pop"} {
-		for i, place := range []string{"master", "follower"} {
-			t.Run(request+" at the "+place, func(t *testing.T) {
-				inVirtualTime(t, func(t *testing.T) {
-					g := startGroup(t, map[string]string{"enablePropertyFilter": "true"})
-					g.master.client.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
-					g.master.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("G"))
-					time.Sleep(time.Second)
-					replicas := []*testBroker{g.master, g.replica}
-					test(t, &changingConsumer{peer: replicas[i].client, replicas: replicas, request: request})
-				})
+		withChangingConsumerOf(t, request, test)
+	}
+}
+
+// withChangingConsumerOf does so for one kind of request.
+func withChangingConsumerOf(t *testing.T, request string, test func(*testing.T, *changingConsumer)) {
+	for i, place := range []string{"master", "follower"} {
+		t.Run(request+" at the "+place, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				g := startGroup(t, map[string]string{"enablePropertyFilter": "true"})
+				g.master.client.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+				g.master.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("G"))
+				time.Sleep(time.Second)
+				replicas := []*testBroker{g.master, g.replica}
+				test(t, &changingConsumer{peer: replicas[i].client, replicas: replicas, request: request})
 			})
-		}
+		})
 	}
 }
 
@@ -147,10 +152,7 @@ func TestHeldRequestEndsIfTheFirstHeartbeatBringsAnotherFilter(t *testing.T) {
 
 // A proxy repeats a held pop at the next master, which has by then had its first heartbeat, and the next message.
 func TestRepeatedPopEndsIfTheFirstHeartbeatHasBroughtAnotherFilter(t *testing.T) {
-	withChangingConsumer(t, func(t *testing.T, c *changingConsumer) {
-		if c.request != "pop" {
-			return
-		}
+	withChangingConsumerOf(t, "pop", func(t *testing.T, c *changingConsumer) {
 		c.subscribe("b")
 		c.sendTags("b")
 		h := popHeader(popWhere(session.TypeTag, "a"))

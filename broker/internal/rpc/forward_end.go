@@ -31,8 +31,8 @@ func (f *Forwarder) awaitQueueEnd(r *remoting.Request, reply *remoting.Reply) {
 	})
 }
 
-// awaitWithSpareWorker waits for a condition. That occupies a worker which sends need too, so it ends after
-// readForwardTimeout, or when few workers are left. It also ends while the client of a request of that age still waits.
+// awaitWithSpareWorker waits for a condition. The wait occupies a worker that sends need too, so it ends after
+// readForwardTimeout, or when few workers are left. It also ends when the request's age reaches forwardTimeout.
 func awaitWithSpareWorker(busy func() int, age time.Duration, holds func() bool) {
 	deadline := time.Now().Add(min(readForwardTimeout, forwardTimeout-age))
 	for !holds() && sparesWorkers(busy()) && time.Now().Before(deadline) {

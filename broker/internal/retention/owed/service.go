@@ -178,7 +178,7 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 	return waitingInterval, err
 }
 
-// onlyKept returns the size of what keep.unread keeps beyond the backlogs. That needs copies too.
+// onlyKept returns the size of the messages that keep.unread keeps and that no backlog counts. They need copies too.
 func (m *master) onlyKept(sizes []size) int64 {
 	bytes := m.Pins.Unread.Load()
 	for _, s := range sizes {
