@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/store/queue"
 )
 
@@ -18,10 +17,7 @@ func startOwed(b *Broker) kind.Service {
 		Store: b.store, CommitLog: b.store.Log, Pins: b.store.Pins, Copies: b.waiting, Refusals: b.refusals, Log: b.log,
 		Applies: b.store.SparesOwed, EachBacklog: b.eachBacklog, OtherPins: lateKinds{b}.PinnedBytes,
 		ExpiredMs: func() int64 { return clock.ExpiryMs(b.clk) - b.keep().Milliseconds() },
-		IsKept: func(topic string) bool {
-			config := b.meta.Topic(topic)
-			return config != nil && schema.KeepsUnread(config.Attributes)
-		},
+		KeptBytes: b.unread.KeptBytes,
 	})
 	return kind.Service{Master: b.owed, Admit: b.owed.Admit}
 }

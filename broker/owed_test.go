@@ -225,22 +225,77 @@ func TestOnlyCompleteSegmentsAreCopiedOnADiskThatStaysShort(t *testing.T) {
 	}
 }
 
+// wantNoMoreCopies lets the copies that are due be made, and fails the test if more follow.
+func (b *smallBroker) wantNoMoreCopies() {
+	b.t.Helper()
+	b.eachSecond(60, func() {})
+	end := b.store.Log.End()
+	b.eachSecond(60, func() {})
+	check.Equal(b.t, "copies in the second minute", (b.store.Log.End()-end)/bulkBytes, 0)
+}
+
+// eachSecond calls f once a second. It ends the test if copies rotate the log, which would take minutes of real time.
+func (b *smallBroker) eachSecond(seconds int64, f func()) {
+	b.t.Helper()
+	for range seconds {
+		end := b.store.Log.End()
+		f()
+		time.Sleep(time.Second)
+		if b.store.Log.End()-end > b.segments*smallSegment {
+			b.t.Fatal("as much as the disk holds was copied within a second")
+		}
+	}
+}
+
 // Each kind takes half of the log, so neither alone shows that copies would free nothing.
 func TestKeptAndOwedMessagesAreNotCopiedWithoutEnd(t *testing.T) {
+	for _, tt := range []struct {
+		name, owed string
+		isReleased bool
+	}{
+		{"a backlog", "T", false},
+		{"dead letters of a topic that is not kept", "%DLQ%G", false},
+		{"a backlog beside messages that a grace keeps", "T", true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startOwing(t, nil)
+				b.client.ok(code.UpdateAndCreateTopic, keptTopic("Kept"), nil)
+				for range 30 {
+					b.client.send(tt.owed, 0, bulk)
+					b.client.send("Kept", 0, bulk)
+				}
+				if tt.isReleased {
+					time.Sleep(time.Minute) // The grace takes their size from the last measurement.
+					b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Kept"}, nil)
+				}
+				other := check.Must(b.mem.Create("/other"))
+				check.NoError(t, other.Allocate(0, 52*smallSegment-b.usedBytes()))
+				b.wantNoMoreCopies()
+				check.Equal(t, "owed messages", len(b.readable(tt.owed)), 30)
+				if !tt.isReleased {
+					check.Equal(t, "kept messages", len(b.readable("Kept")), 30)
+				}
+			})
+		})
+	}
+}
+
+// Kept messages are copied ahead of need, and take the copies of a backlog in their segment with them.
+func TestKeptMessagesAmongTheCopiesOfABacklogDoNotRotateTheLog(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startOwing(t, nil)
 		b.client.ok(code.UpdateAndCreateTopic, keptTopic("Kept"), nil)
-		for range 30 {
-			b.client.send("T", 0, bulk)
-			b.client.send("Kept", 0, bulk)
+		const kept, owedForEach = 9 * 15, 3 // Together they take two thirds of the capacity.
+		for range kept {
+			check.NoError(t, b.sendSlowly("Kept"))
+			for range owedForEach {
+				check.NoError(t, b.sendSlowly("T"))
+			}
 		}
-		other := check.Must(b.mem.Create("/other"))
-		check.NoError(t, other.Allocate(0, 52*smallSegment-b.usedBytes()))
-		time.Sleep(time.Minute)
-		end := b.store.Log.End()
-		time.Sleep(time.Minute)
-		check.Equal(t, "copies in the second minute", (b.store.Log.End()-end)/bulkBytes, 0)
-		check.Equal(t, "messages", len(b.readable("T"))+len(b.readable("Kept")), 60)
+		b.eachSecond(b.segments*16, func() { b.client.send("Other", 0, bulk) }) // That is as much as the disk holds.
+		b.wantNoMoreCopies()
+		check.Equal(t, "messages", len(b.readable("T"))+len(b.readable("Kept")), kept*(1+owedForEach))
 	})
 }
 

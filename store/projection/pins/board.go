@@ -94,6 +94,9 @@ type Board struct {
 	// Unread is the size of the messages that this master keeps for topics with keep.unread. Released is
 	// that of the messages which it keeps only for the grace of a command.
 	Unread, Released atomic.Int64
+	// OnlyOwed is the size of the messages that this master spares for consumer groups, and that neither of those
+	// two counts. It is 0 while the log is too small for them to be measured.
+	OnlyOwed atomic.Int64
 	// HasUnread reports whether a deletion of the log below an offset would take unread messages. While it
 	// is nil, a changed setting has no Grace.
 	HasUnread atomic.Pointer[func(below int64) bool]
@@ -208,6 +211,9 @@ func (b *Board) IsShort() bool {
 
 // Kept returns the sum of Unread and Released.
 func (b *Board) Kept() int64 { return b.Unread.Load() + b.Released.Load() }
+
+// KeptOrOwed returns the size of all unread messages that must be copied to free their segments.
+func (b *Board) KeptOrOwed() int64 { return b.Kept() + b.OnlyOwed.Load() }
 
 // Holder returns the lowest id of the followers whose logs begin at or below an offset.
 func (b *Board) Holder(offset int64) (id int64, found bool) {

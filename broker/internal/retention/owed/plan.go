@@ -47,6 +47,14 @@ func byTopic(queues []size) (topics []size) {
 	return topics
 }
 
+// notKept returns the size of the backlogs without what is also kept. Both lie at the end of their queues.
+func notKept(queues []size, keptBytes func(topic string) int64) (bytes int64) {
+	for _, t := range byTopic(queues) {
+		bytes += max(t.bytes-keptBytes(t.topic), 0)
+	}
+	return bytes
+}
+
 // leastSegments is the smallest limit of the backlogs. Retention deletes whole segments and never the newest, so
 // giving up a smaller backlog may free nothing.
 const leastSegments = 2

@@ -49,8 +49,8 @@ type Deps struct {
 	ExpiredMs func() int64
 	// OtherPins returns the size of the pinned messages.
 	OtherPins func() int64
-	// IsKept reports whether a topic has keep.unread.
-	IsKept func(topic string) bool
+	// KeptBytes returns the part of Pins.Kept that lies in the queues of a topic.
+	KeptBytes func(topic string) int64
 }
 
 // Service implements journal.MasterService. It is safe for concurrent use.
@@ -123,6 +123,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 func (s *Service) rest() {
 	s.report.Store(new(Report))
 	s.Pins.Spare.Store(0)
+	s.Pins.OnlyOwed.Store(0)
 }
 
 // master is one term of a Service.
@@ -155,7 +156,8 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 	if rest.group != "" { // No copy frees any of the log from there on.
 		sizes = append(sizes, size{rest.topic, rest.group, m.CommitLog.End() - rest.oldest})
 	}
-	pinned := m.OtherPins() + m.onlyKept(sizes)
+	m.Pins.OnlyOwed.Store(notKept(sizes, m.KeptBytes))
+	pinned := m.OtherPins() + max(m.Pins.KeptOrOwed()-totalOf(sizes), 0)
 	segmentSize := m.CommitLog.SegmentSize()
 	m.report.Store(new(judge(sizes, pinned, capacity, segmentSize, m.Pins.IsShort())))
 	if spare >= limit {
@@ -176,17 +178,6 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	return waitingInterval, err
-}
-
-// onlyKept returns the size of the messages that keep.unread keeps and that no backlog counts. They need copies too.
-func (m *master) onlyKept(sizes []size) int64 {
-	bytes := m.Pins.Unread.Load()
-	for _, s := range sizes {
-		if m.IsKept(s.topic) || rocketmq.IsGroupTopic(s.topic) { // Retries and dead letters may be kept too.
-			bytes -= s.bytes
-		}
-	}
-	return max(bytes, 0)
 }
 
 // grant sets Spare to the start of the first segment that a backlog needs, and at most to limit.

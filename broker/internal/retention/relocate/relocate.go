@@ -97,7 +97,8 @@ func (s *Service) copyAhead(ctx context.Context, t *journal.Term) error {
 	size := s.Journal.SegmentSize()
 	// Deletion for space begins at about 15/16 of the capacity. The lead lets sends be twice as fast as copies.
 	due := end - capacity + capacity/16 + min(2*unread, capacity/3)
-	isTooMuch := s.Board.Unread.Load() > capacity/4 || unread > capacity/2 // Copies would soon be due again.
+	// Copies would soon be due again. Those of owed messages count, because Vacate copies them too.
+	isTooMuch := s.Board.Unread.Load() > capacity/4 || s.Board.KeptOrOwed() > capacity/2
 	if unread < size || isTooMuch || due <= s.Board.Floor.Load() || !s.DeletesForSpace() {
 		return nil
 	}

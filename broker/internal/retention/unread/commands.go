@@ -65,9 +65,7 @@ func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change)
 		return topics[b.Topic] || losesOwner
 	}
 	for _, h := range s.keptOffsets(isConcerned) {
-		s.mu.RLock()
-		h.Bytes = s.sizes[h.Topic]
-		s.mu.RUnlock()
+		h.Bytes = s.KeptBytes(h.Topic)
 		h.Start = h.At
 		for _, q := range queuesOf(s.Queues, h.Topic) {
 			if from := max(firstKept()[q], q.Min()); from < q.Max() {

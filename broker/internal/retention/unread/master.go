@@ -160,6 +160,13 @@ func (s *Service) publish(all []*measured, before map[string]int64) {
 	s.Pins.Unread.Store(total - pending)
 }
 
+// KeptBytes returns the size of the kept messages in the queues of a topic, as of the last measurement.
+func (s *Service) KeptBytes(topic string) int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.sizes[topic]
+}
+
 // summarize describes the backlogs by the topics that their messages come from.
 func (s *Service) summarize(all []*measured, isCrowded bool) map[string]usage.Kept {
 	reports := map[string]usage.Kept{}
