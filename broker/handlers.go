@@ -100,7 +100,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Status = rpc.StatusHandlers{
 		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Report,
 		Adapter: adapter, Duplicates: duplicates, Processes: b.roster, Visible: b.server.Guard.VisibleTopics,
-		LargestTopics: func() []inspect.TopicSize { return inspect.Largest(b.store.Queues, b.store.Log.Min()) },
+		LargestTopics: func() []inspect.TopicSize { return b.inspector.Largest(b.store.Log.Min()) },
 	}
 	h.Store = rpc.StoreHandlers{
 		Store: b.store, Tables: b.store.State, Index: b.store.Index,

@@ -207,7 +207,7 @@ func (b *Broker) createServices() error {
 	b.inspector = inspect.New(&inspect.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Positions: b.progress, Kinds: b.kinds,
-		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Unread: b.unread,
+		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Unread: b.unread, CopiedBytes: b.waiting.CopiedBytes,
 	}, b.surveyBasis)
 	b.account = &account.Reporter{
 		Service: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics,

@@ -46,3 +46,24 @@ func TestTopicsTellTheirUsageToThoseWhoMaySeeThem(t *testing.T) {
 		b.want("what an emptied topic holds", got.Messages+got.Bytes, int64(0))
 	})
 }
+
+func TestTheSizeOfATopicIncludesMessagesThatExistOnlyAsCopies(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startOwing(t, nil)
+		const messages = 20
+		for range messages {
+			b.client.send("T", 0, bulk)
+		}
+		b.outliveLog()
+		var all map[string]usage.Topic
+		reply := b.client.ok(code.ListOwnTopics, rocketmq.WithFields(nil, usage.Field, "T"), nil)
+		check.NoError(t, json.Unmarshal(reply.Body, &all))
+		b.want("messages", all["T"].Messages, int64(messages))
+		b.want("their size, in bodies", all["T"].Bytes/bulkBytes, int64(messages))
+		largest := map[string]int64{}
+		for _, size := range b.inspector.Largest(b.store.Log.Min()) {
+			largest[size.Topic] = size.Bytes / bulkBytes
+		}
+		b.want("their size among the largest topics", largest["T"], int64(messages))
+	})
+}

@@ -26,7 +26,7 @@ type StatusHandlers struct {
 	// Conditions returns the cases of the shipped alert rules on this broker.
 	Conditions func() adminext.Conditions
 	Processes  *alerts.Roster
-	// LargestTopics is inspect.Largest, and Visible is Guard.VisibleTopics.
+	// LargestTopics is inspect.Service.Largest, and Visible is Guard.VisibleTopics.
 	LargestTopics func() []inspect.TopicSize
 	Visible       func(*remoting.Request) func(topic string) bool
 }

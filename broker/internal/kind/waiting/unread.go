@@ -190,6 +190,14 @@ func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (bytes int64, 
 	return bytes + m.bytes, err
 }
 
+// CopiedBytes estimates, from memory, the size of the unread messages from an offset on that exist only as copies.
+func (s *Service) CopiedBytes(q *queue.Queue, from int64) (bytes int64) {
+	if deleted := (Range{from, q.Min()}); deleted.From < deleted.To {
+		s.Table.eachOf(unreadKey(q), []Range{deleted}, s.logStart(), func(c run, r Range) { bytes += c.bytes(r) })
+	}
+	return bytes
+}
+
 // HasOnlyCopies reports whether a store has a copy, at or after an offset of q, whose first record is deleted.
 func (t *Table) HasOnlyCopies(q *queue.Queue, offset int64, logStart func() int64) bool {
 	return slices.ContainsFunc(t.spansOf(unreadKey(q), logStart), func(r Range) bool {

@@ -51,6 +51,8 @@ type Service struct {
 	Stats     *stats.Recorder
 	Positions kind.ProgressFunc
 	Kinds     kind.Table
+	// CopiedBytes is waiting.Service.CopiedBytes.
+	CopiedBytes func(q *queue.Queue, from int64) int64
 	// Unread may be nil.
 	Unread Unread
 	// Surveys is created by New.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/copies"
 )
 
 // largestTopics is the length of the result of Largest.
@@ -17,10 +17,13 @@ type TopicSize struct {
 }
 
 // Largest estimates, from memory, which topics fill the log from an offset on. The largest comes first.
-func Largest(queues *queue.Set, logMin int64) (list []TopicSize) {
+// A message that exists only as a copy counts for its own topic.
+func (s *Service) Largest(logMin int64) (list []TopicSize) {
 	bytes := map[string]int64{}
-	for _, q := range queues.All() {
-		bytes[q.Topic] += q.EstimateBytes(0, logMin)
+	for _, q := range s.Queues.All() {
+		copied := s.CopiedBytes(q, 0)
+		bytes[q.Topic] += q.EstimateBytes(0, logMin) + copied
+		bytes[copies.Topic] -= copied
 	}
 	for topic, size := range bytes {
 		if size > 0 {

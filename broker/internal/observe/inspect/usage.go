@@ -25,6 +25,7 @@ func (s *Service) Usage(names []string) map[string]usage.Topic {
 				first, _ := s.Store.MinOffset(q) // While a queue is being restored, its units count.
 				if t := s.Meta.Topic(name); t != nil && !rocketmq.IsCompacted(t.Attributes) {
 					u.Messages += max(q.Min()-first, 0) // Only copies have them.
+					u.Bytes += s.CopiedBytes(q, first)
 				}
 				first = max(first, q.Min())
 				u.Messages += max(q.Max()-first, 0)
