@@ -105,12 +105,14 @@ func (l *listener) getRoute(r *remoting.Request, h *header.GetRouteInfoRequest) 
 		zone = strings.TrimSpace(h.ZoneName)
 	}
 	legacy := r.Version < code.V4_9_4 && !h.AcceptStandardJSONOnly.Or(false)
+	mark := s.roster.mark(nil) // It is read first, so that the answer is at least as complete as it says.
 	text := s.view.routeAt(l.index, h.Topic, legacy, zone)
 	if s.warmup.active() { // Checked after the lookup, which may have seen the first registration.
 		if !r.In(s.warmup.lane) {
 			return s.warmup.lane.Redo()
 		}
 		<-s.warmup.done
+		mark = s.roster.mark(nil)
 		text = s.view.routeAt(l.index, h.Topic, legacy, zone)
 	}
 	if text == nil && h.Topic == proxyRetryTopic {
@@ -118,11 +120,13 @@ func (l *listener) getRoute(r *remoting.Request, h *header.GetRouteInfoRequest) 
 	}
 	if text == nil {
 		s.metrics.unknownRoutes.Inc()
-		return code.New(code.TopicNotExist, "No topic route info in name server for the topic: %s\n"+
-			"See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.", h.Topic[:min(len(h.Topic), maxName)])
+		remark := "No topic route info in name server for the topic: " + h.Topic[:min(len(h.Topic), maxName)] +
+			"\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
+		r.Reply(code.TopicNotExist, remark, mark, nil)
+		return nil
 	}
 	s.metrics.foundRoutes.Inc()
-	return r.OK(nil, text)
+	return r.OK(mark, text)
 }
 
 // getMemberGroup echoes the cluster and answers an unknown name with an empty group, as Java does.

@@ -106,13 +106,13 @@ func (s *Server) withListenerNames(h header.Appender) header.Appender {
 }
 
 func (l *listener) getClusterInfo(r *remoting.Request) error {
-	main := l.view.world.Load()
-	w := main.at(l.index)
 	health, err := l.healthIfAsked(r)
 	if err != nil {
 		return err
 	}
-	health = l.withOwnerIfAsked(health, r)
+	health = l.roster.mark(l.withOwnerIfAsked(health, r))
+	main := l.view.world.Load()
+	w := main.at(l.index)
 	if _, asked := r.Ext(routeext.ListenersField); !asked || len(l.table.listeners) == 0 {
 		return r.OK(health, w.clusterInfo())
 	}

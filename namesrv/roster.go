@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,6 +19,9 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -50,6 +54,9 @@ type roster struct {
 	stored         []string
 	storedDeparted []departure
 
+	// isAwaiting lets lookups read len(awaited) > 0 without the lock.
+	isAwaiting atomic.Bool
+
 	mu      sync.Mutex
 	present map[string]*Broker
 	awaited []string // Groups of the previous run that have not registered in this one.
@@ -66,7 +73,7 @@ func openRoster(cfg *conf.Namesrv, opts Options) *roster {
 	}
 	const noGroups = "cannot read the broker groups of the last run; readiness does not wait for them"
 	if r.load(rosterSuffix, &r.stored, noGroups) {
-		r.awaited = slices.Clone(r.stored)
+		r.await(slices.Clone(r.stored))
 	}
 	const noDeparted = "cannot read the brokers that left in the last run; castor status does not report them as down"
 	if r.load(departedSuffix, &r.storedDeparted, noDeparted) {
@@ -95,8 +102,22 @@ func (r *roster) observe(registered map[string]*Broker) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.present = groups
-	r.awaited = slices.DeleteFunc(r.awaited, func(name string) bool { return groups[name] != nil })
+	r.await(slices.DeleteFunc(r.awaited, func(name string) bool { return groups[name] != nil }))
 	r.changed.Send()
+}
+
+// await sets the groups for which the server waits. The caller holds r.mu, or is the only user.
+func (r *roster) await(groups []string) {
+	r.awaited = groups
+	r.isAwaiting.Store(len(groups) > 0)
+}
+
+// mark adds routeext.IncompleteField to the header of an answer while a group is awaited. h may be nil.
+func (r *roster) mark(h header.Appender) header.Appender {
+	if !r.isAwaiting.Load() {
+		return h
+	}
+	return rocketmq.WithFields(h, routeext.IncompleteField, "true")
 }
 
 // groups returns the registered groups, and those for which the server still waits.
@@ -109,7 +130,7 @@ func (r *roster) groups() (present, awaited []string) {
 		for _, name := range r.awaited {
 			r.departed.observe(Event{Reason: ReasonExpired, Name: name, ID: masterID}, r.clock.Now())
 		}
-		r.awaited = nil
+		r.await(nil)
 	}
 	return slices.Collect(maps.Keys(r.present)), slices.Clone(r.awaited)
 }

@@ -13,8 +13,11 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const rosterFile = "/home/namesrv/kvConfig.json.groups"
@@ -72,6 +75,25 @@ func TestGroupIsNotBackWhileProducersCannotUseIt(t *testing.T) {
 	check.NoError(t, f.ready())
 	f.register(f.client, "b", 0, "b:1")
 	awaitRoster(t, f.files, `["a","b"]`)
+}
+
+func TestAnswersAreMarkedUntilTheGroupsAreBack(t *testing.T) {
+	f := startOn(t, Options{FS: filesWithRoster(t, `["a","b"]`)}, withProbes)
+	wantMarks := func(when string, want bool) {
+		t.Helper()
+		for what, reply := range map[string]*remoting.Reply{
+			"the cluster info": f.ok(code.GetBrokerClusterInfo, nil, nil),
+			"a route":          f.ok(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "T1"}, nil),
+			"a missing route":  f.call(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "None"}, nil),
+		} {
+			_, isMarked := reply.Ext(routeext.IncompleteField)
+			check.Equal(t, what+" is marked "+when, isMarked, want)
+		}
+	}
+	f.register(f.client, "a", 0, "a:1")
+	wantMarks("without b", true)
+	f.register(f.client, "b", 0, "b:1")
+	wantMarks("with both groups", false)
 }
 
 func TestGroupThatStaysAwayIsForgotten(t *testing.T) {

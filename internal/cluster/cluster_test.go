@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -46,6 +48,9 @@ func (s *servers) Call(
 		c.Remark = []byte(value)
 	case "lacking":
 		c.Code = int32(code.TopicNotExist)
+	case "restarted":
+		c.Code = int32(code.TopicNotExist)
+		h = rocketmq.WithFields(nil, routeext.IncompleteField, "true")
 	case "follows":
 		h = &header.GetMetaDataResponse{ControllerLeaderAddress: value, Peers: "n0:" + addr + ";n1:dead;"}
 	case "elected":
@@ -71,6 +76,8 @@ func TestLookupTriesNameServersInTurn(t *testing.T) {
 	}{
 		{"dead;silent;refusing;good;dead", "dead silent refusing good", "good", 0, time.Second},
 		{"dead;lacking;good", "dead lacking", "lacking", code.TopicNotExist, 0},
+		{"restarted;silent;good", "restarted silent good", "restarted silent good", 0, 2 * secondOpinionTimeout},
+		{"dead;restarted;refusing", "dead restarted refusing", "restarted refusing dead", code.TopicNotExist, 0},
 		{"refusing; dead;", "refusing dead", "refusing dead", code.NoPermission, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -18,6 +20,10 @@ import (
 
 // ErrNoNameServer is returned when a request needs a name server and none is configured.
 var ErrNoNameServer = errors.New("no name server is known")
+
+// secondOpinionTimeout bounds a lookup at a further name server once there is an incomplete answer. It is short,
+// because clients wait only three seconds for a route, and the other hosts may still be down.
+const secondOpinionTimeout = 500 * time.Millisecond
 
 // SplitAddrs splits a list of addresses at semicolons and spaces.
 func SplitAddrs(list string) []string { return strings.Fields(strings.ReplaceAll(list, ";", " ")) }
@@ -35,21 +41,30 @@ func (c *Client) CallNameServer(ctx context.Context, addr string, req Request) (
 
 // Lookup asks the name servers in turn, beginning with the one that answered last. That a topic or
 // a key does not exist is an answer. If none answers, a refusal is preferred to any other error.
+// An answer with routeext.IncompleteField counts only if no other name server has a complete one.
 func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, error) {
+	var fallback *remoting.Reply
 	failure := ErrNoNameServer
 	first := int(c.answered.Load())
 	for i := range c.NameServers {
 		index := (first + i) % len(c.NameServers)
 		r, err := c.CallNameServer(ctx, c.NameServers[index], req)
-		if err == nil || Code(err) == code.TopicNotExist || Code(err) == code.QueryNotFound {
+		if err != nil && Code(err) != code.TopicNotExist && Code(err) != code.QueryNotFound {
+			if fallback == nil && Code(failure) == 0 {
+				failure = err
+			}
+			continue
+		}
+		if fallback == nil {
 			c.answered.Store(int32(index))
+			fallback, failure = r, err
+			req.Timeout = secondOpinionTimeout
+		}
+		if _, isMarked := r.Ext(routeext.IncompleteField); !isMarked {
 			return r, err
 		}
-		if Code(failure) == 0 {
-			failure = err
-		}
 	}
-	return nil, failure
+	return fallback, failure
 }
 
 // At returns a client that asks only the given name server.
