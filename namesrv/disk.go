@@ -24,7 +24,10 @@ func (s *Server) watchDisk(ctx context.Context) error {
 	return nil
 }
 
+// folder returns where the server keeps its files.
+func (s *Server) folder() string { return filepath.Dir(s.cfg.Load().KvConfigPath) }
+
 func (s *Server) checkDisk() {
-	total, available, err := s.fs.Usage(filepath.Dir(s.cfg.Load().KvConfigPath))
+	total, available, err := s.fs.Usage(s.folder())
 	s.diskIsFull.Store(err == nil && total > 0 && available < leastRoom)
 }

@@ -98,7 +98,9 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 	health := routeext.Health{ID: l.id, Version: version.Castor, Conflicts: slices.Clone(l.conflicts.List())}
 	health.UnknownKeys = l.cfg.Load().UnknownKeys
 	health.Pod = pod.Own()
-	health.DiskIsFull = l.diskIsFull.Load()
+	if l.diskIsFull.Load() {
+		health.FullFolder = l.folder()
+	}
 	if err := l.ready(); err != nil { // This comes first, because it can add departures.
 		health.NotReady = err.Error()
 	}

@@ -48,11 +48,14 @@ func TestHealthNamesTheBrokersThatHaveLeft(t *testing.T) {
 func TestHealthTellsOfAFullDisk(t *testing.T) {
 	clk := clock.NewManual(time.Unix(1_700_000_000, 0))
 	f := startOn(t, Options{Clock: clk, FS: filesWithRoster(t, `[]`)}, withProbes)
-	for _, free := range []int64{0, 1 << 30} {
-		f.files.SetFree(free)
-		check.Eventually(t, fmt.Sprint(free, " free bytes are noticed"), func() bool {
+	for _, tt := range []struct {
+		free   int64
+		folder string
+	}{{0, "/home/namesrv"}, {1 << 30, ""}} {
+		f.files.SetFree(tt.free)
+		check.Eventually(t, fmt.Sprint(tt.free, " free bytes are noticed"), func() bool {
 			clk.Advance(diskInterval)
-			return f.health().DiskIsFull == (free == 0)
+			return f.health().FullFolder == tt.folder
 		})
 	}
 }

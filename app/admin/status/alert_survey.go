@@ -97,8 +97,8 @@ func (s *survey) findInNameServers(f *findings) {
 			f.add(adminext.ProcessNotReady, n.Addr, s.health[i].NotReady, 0)
 		}
 		isOnItsHost := func(b *brokerReport) bool { return adminclient.HostOf(b.Addr) == adminclient.HostOf(n.Addr) }
-		if s.health[i].DiskIsFull && s.answering(isOnItsHost).Addr == "" { // A broker that answers says more.
-			f.add(adminext.DiskAlmostFull, n.Addr, "kvConfigPath", 1)
+		if s.health[i].FullFolder != "" && s.answering(isOnItsHost).Addr == "" { // A broker that answers says more.
+			f.add(adminext.DiskAlmostFull, n.Addr, s.health[i].FullFolder, 1)
 		}
 		f.addConflicts(n.Addr, s.health[i].Conflicts)
 		for _, d := range s.health[i].Departed {

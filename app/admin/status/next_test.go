@@ -43,7 +43,7 @@ func TestOnlyAClusterInTroubleHasANextStep(t *testing.T) {
 
 func TestAFullDiskComesFirstWhileThereIsNoMaster(t *testing.T) {
 	w := newWatched()
-	w.health.DiskIsFull = true
+	w.health.FullFolder = "/data/namesrv"
 	check.Equal(t, "a rescue with a master", w.status(t).NeedsRescue, false)
 	w.down = []string{"b1", "c1", "c3"}
 	check.Equal(t, "the step", w.status(t).BriefNext(),

@@ -106,8 +106,8 @@ type Health struct {
 	Version  string      `json:"version"`
 	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
 	Departed []Departure `json:"departed,omitempty"`
-	// DiskIsFull is set while the disk of the name server's files has no room even for small ones.
-	DiskIsFull bool `json:"diskIsFull,omitempty"`
+	// FullFolder names the folder of the name server's files while its disk has no room even for small ones.
+	FullFolder string `json:"fullFolder,omitempty"`
 	// UnknownKeys is as in conf.Leftovers.
 	UnknownKeys string  `json:"unknownKeys,omitempty"`
 	Pod         pod.Pod `json:"pod,omitzero"`
