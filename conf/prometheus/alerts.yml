@@ -154,7 +154,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
-          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes early what no consumer group is owed. A broker that refuses sends takes them again when its disk is back at PERCENT percent."
+          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages, unread ones too, with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes early what no consumer group is owed. A broker that refuses sends takes them again when its disk is back at PERCENT percent."
 
       - alert: CastorReplicaLacksSegments
         expr: rocketmq_go_log_lacking_segments > 2

@@ -109,7 +109,8 @@ func (r *reader) visitIfNew(ctx context.Context, brokers []adminclient.Broker) {
 	}
 	if creates {
 		r.remarkf("there is no consumer group %s, so this creates it for a quick look. It raises no alert, and a full "+
-			"disk does not spare its messages; castor consumer delete removes it", r.group)
+			"disk spares its messages only in a topic that keeps unread ones; castor consumer delete removes it",
+			r.group)
 	}
 }
 

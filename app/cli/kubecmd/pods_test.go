@@ -21,7 +21,7 @@ func TestAPodWithANewVolumeNeedsNoPerson_Slow(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			out := r.expect("status", 1, "(pod/mq-broker-a-2 node/node-2) is down", "kubectl describe",
-				"out of sync: 1 (pod/mq-broker-a-2 node/node-2)")
+				"out of sync: id 1 (pod/mq-broker-a-2 node/node-2)")
 			if strings.Contains(out, "host replace") {
 				t.Errorf("a remedy is for hosts:\n%s", out)
 			}
@@ -41,6 +41,6 @@ func TestAReplicaThatOnlySharesAPodsNameStays(t *testing.T) {
 		r.Crash(r.Brokers[1])
 		r.AwaitInSync(2)
 		time.Sleep(time.Minute)
-		r.expect("status", 1, "out of sync: 2", "minInSyncReplicas is 2")
+		r.expect("status", 1, "out of sync: id 2", "minInSyncReplicas is 2")
 	})
 }

@@ -168,7 +168,7 @@ var availability = []Rule{
 			or 0 * group by (cluster, broker_set) (rocketmq_controller_replicas))`,
 		For:     2 * time.Minute,
 		Summary: "{{ $labels.broker_set }} has {{ $value }} replicas out of sync.",
-		Format:  "%s has replicas out of sync: %s.",
+		Format:  "%s has replicas out of sync: id %s.",
 		Args:    []Arg{Detail},
 		Meaning: "A replica has left the SyncStateSet, and is not catching up or has tried for 15 minutes.",
 		Remedy: "Start the replicas that are out of sync, and let them catch up. If one runs, check its disk " +

@@ -20,10 +20,10 @@ var storage = []Rule{
 		Args:     []Arg{Detail, Percent},
 		Causes:   []string{adminext.RetentionHeld, adminext.DiskAlmostFull}, // Folders often share a disk.
 		Meaning:  "A disk is over 80% full.",
-		Remedy: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with " +
-			"`castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker " +
-			"deletes early what no consumer group is owed. A broker that refuses sends takes them again when its " +
-			"disk is back at PERCENT percent.",
+		Remedy: "Enlarge the disk, or remove other programs' files from it. Or delete older messages, unread " +
+			"ones too, with `castor config set fileReservedTime=HOURS -broker NAME`. Above " +
+			"diskSpaceCleanForciblyRatio, a broker deletes early what no consumer group is owed. A broker that " +
+			"refuses sends takes them again when its disk is back at PERCENT percent.",
 		See: []string{"disks.md#a-full-disk"},
 	},
 	{
