@@ -134,15 +134,17 @@ func (s *Server) listTopics(r *remoting.Request, enabled bool, list func(*RouteT
 	if !enabled {
 		return errDisabled
 	}
+	mark := s.roster.mark(nil)
 	s.mu.Lock()
 	topics := list(s.table)
 	s.mu.Unlock()
-	return paging.Reply(r, nil, topics, paging.Name, func(page []string) any {
+	return paging.Reply(r, mark, topics, paging.Name, func(page []string) any {
 		return &body.TopicList{TopicList: page}
 	})
 }
 
 func (l *listener) systemTopics(r *remoting.Request) error {
+	mark := l.roster.mark(nil)
 	list := systemTopics(l.world().brokers)
-	return r.OK(nil, fastjson.Marshal(&list))
+	return r.OK(mark, fastjson.Marshal(&list))
 }

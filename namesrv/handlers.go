@@ -105,7 +105,7 @@ func (l *listener) getRoute(r *remoting.Request, h *header.GetRouteInfoRequest) 
 		zone = strings.TrimSpace(h.ZoneName)
 	}
 	legacy := r.Version < code.V4_9_4 && !h.AcceptStandardJSONOnly.Or(false)
-	mark := s.roster.mark(nil) // It is read first, so that the answer is at least as complete as it says.
+	mark := s.roster.mark(nil)
 	text := s.view.routeAt(l.index, h.Topic, legacy, zone)
 	if s.warmup.active() { // Checked after the lookup, which may have seen the first registration.
 		if !r.In(s.warmup.lane) {

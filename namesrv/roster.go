@@ -54,12 +54,15 @@ type roster struct {
 	stored         []string
 	storedDeparted []departure
 
-	// isAwaiting lets lookups read len(awaited) > 0 without the lock.
-	isAwaiting atomic.Bool
+	// isIncomplete lets lookups read len(masterless) > 0 without the lock.
+	isIncomplete atomic.Bool
 
 	mu      sync.Mutex
 	present map[string]*Broker
 	awaited []string // Groups of the previous run that have not registered in this one.
+	// masterless is like awaited, but keeps a group until its master has registered. The replica on this host
+	// comes seconds earlier, and is enough for a route, but tools would find no master.
+	masterless []string
 }
 
 // openRoster reads the file. One that is unreadable only costs the wait, so the start goes on.
@@ -73,7 +76,8 @@ func openRoster(cfg *conf.Namesrv, opts Options) *roster {
 	}
 	const noGroups = "cannot read the broker groups of the last run; readiness does not wait for them"
 	if r.load(rosterSuffix, &r.stored, noGroups) {
-		r.await(slices.Clone(r.stored))
+		r.awaited = slices.Clone(r.stored)
+		r.setMasterless(slices.Clone(r.stored))
 	}
 	const noDeparted = "cannot read the brokers that left in the last run; castor status does not report them as down"
 	if r.load(departedSuffix, &r.storedDeparted, noDeparted) {
@@ -102,19 +106,23 @@ func (r *roster) observe(registered map[string]*Broker) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.present = groups
-	r.await(slices.DeleteFunc(r.awaited, func(name string) bool { return groups[name] != nil }))
+	r.awaited = slices.DeleteFunc(r.awaited, func(name string) bool { return groups[name] != nil })
+	r.setMasterless(slices.DeleteFunc(r.masterless, func(name string) bool {
+		return groups[name] != nil && groups[name].BrokerAddrs[masterID] != ""
+	}))
 	r.changed.Send()
 }
 
-// await sets the groups for which the server waits. The caller holds r.mu, or is the only user.
-func (r *roster) await(groups []string) {
-	r.awaited = groups
-	r.isAwaiting.Store(len(groups) > 0)
+// setMasterless needs r.mu once the roster is open.
+func (r *roster) setMasterless(groups []string) {
+	r.masterless = groups
+	r.isIncomplete.Store(len(groups) > 0)
 }
 
-// mark adds routeext.IncompleteField to the header of an answer while a group is awaited. h may be nil.
+// mark adds routeext.IncompleteField to the header of an answer while a master is awaited. h may be nil.
+// The caller looks the answer up afterwards, so that it is at least as complete as the header says.
 func (r *roster) mark(h header.Appender) header.Appender {
-	if !r.isAwaiting.Load() {
+	if !r.isIncomplete.Load() {
 		return h
 	}
 	return rocketmq.WithFields(h, routeext.IncompleteField, "true")
@@ -124,13 +132,17 @@ func (r *roster) mark(h header.Appender) header.Appender {
 func (r *roster) groups() (present, awaited []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.awaited) > 0 && r.clock.Now().Sub(r.started) >= rosterWait {
+	isOver := r.clock.Now().Sub(r.started) >= rosterWait
+	if isOver {
+		r.setMasterless(nil)
+	}
+	if len(r.awaited) > 0 && isOver {
 		r.log.Warn("broker groups of the last run have not registered again; readiness no longer waits for them",
 			zap.Strings("groups", r.awaited))
 		for _, name := range r.awaited {
 			r.departed.observe(Event{Reason: ReasonExpired, Name: name, ID: masterID}, r.clock.Now())
 		}
-		r.await(nil)
+		r.awaited = nil
 	}
 	return slices.Collect(maps.Keys(r.present)), slices.Clone(r.awaited)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
@@ -77,23 +78,30 @@ func TestGroupIsNotBackWhileProducersCannotUseIt(t *testing.T) {
 	awaitRoster(t, f.files, `["a","b"]`)
 }
 
-func TestAnswersAreMarkedUntilTheGroupsAreBack(t *testing.T) {
-	f := startOn(t, Options{FS: filesWithRoster(t, `["a","b"]`)}, withProbes)
-	wantMarks := func(when string, want bool) {
-		t.Helper()
-		for what, reply := range map[string]*remoting.Reply{
-			"the cluster info": f.ok(code.GetBrokerClusterInfo, nil, nil),
-			"a route":          f.ok(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "T1"}, nil),
-			"a missing route":  f.call(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "None"}, nil),
-		} {
-			_, isMarked := reply.Ext(routeext.IncompleteField)
-			check.Equal(t, what+" is marked "+when, isMarked, want)
-		}
+func (f *fixture) wantMarks(when string, want bool) {
+	f.t.Helper()
+	for what, reply := range map[string]*remoting.Reply{
+		"the cluster info":  f.ok(code.GetBrokerClusterInfo, nil, nil),
+		"the topics":        f.ok(code.GetAllTopicListFromNameserver, nil, nil),
+		"the system topics": f.ok(code.GetSystemTopicListFromNS, nil, nil),
+		"a route":           f.ok(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "T1"}, nil),
+		"a missing route":   f.call(code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: "None"}, nil),
+	} {
+		_, isMarked := reply.Ext(routeext.IncompleteField)
+		check.Equal(f.t, what+" is marked "+when, isMarked, want)
 	}
+}
+
+func TestAnswersAreMarkedUntilTheMastersAreBack(t *testing.T) {
+	f := startOn(t, Options{FS: filesWithRoster(t, `["a","b"]`)}, withProbes)
 	f.register(f.client, "a", 0, "a:1")
-	wantMarks("without b", true)
+	f.wantMarks("without b", true)
+	follower := rocketmq.WithFields(registerHeader("b", 2, "b:2"), routeext.ReplicaID, "2")
+	f.ok(code.RegisterBroker, follower, registerBody("T1", "T2"))
+	check.NoError(t, f.ready())
+	f.wantMarks("with only a follower of b", true)
 	f.register(f.client, "b", 0, "b:1")
-	wantMarks("with both groups", false)
+	f.wantMarks("with both masters", false)
 }
 
 func TestGroupThatStaysAwayIsForgotten(t *testing.T) {
@@ -104,6 +112,7 @@ func TestGroupThatStaysAwayIsForgotten(t *testing.T) {
 	clk.Advance(time.Second)
 	check.NoError(t, f.ready())
 	f.register(f.client, "a", 0, "a:1")
+	f.wantMarks("after the limit", false)
 	awaitRoster(t, f.files, `["a"]`)
 }
 

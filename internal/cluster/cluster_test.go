@@ -76,7 +76,7 @@ func TestLookupTriesNameServersInTurn(t *testing.T) {
 	}{
 		{"dead;silent;refusing;good;dead", "dead silent refusing good", "good", 0, time.Second},
 		{"dead;lacking;good", "dead lacking", "lacking", code.TopicNotExist, 0},
-		{"restarted;silent;good", "restarted silent good", "restarted silent good", 0, 2 * secondOpinionTimeout},
+		{"restarted;silent;good", "restarted silent good", "good", 0, secondOpinionTimeout},
 		{"dead;restarted;refusing", "dead restarted refusing", "restarted refusing dead", code.TopicNotExist, 0},
 		{"refusing; dead;", "refusing dead", "refusing dead", code.NoPermission, 0},
 	} {

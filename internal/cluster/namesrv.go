@@ -55,13 +55,14 @@ func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, erro
 			}
 			continue
 		}
+		if _, isMarked := r.Ext(routeext.IncompleteField); !isMarked {
+			c.answered.Store(int32(index))
+			return r, err
+		}
 		if fallback == nil {
 			c.answered.Store(int32(index))
 			fallback, failure = r, err
 			req.Timeout = secondOpinionTimeout
-		}
-		if _, isMarked := r.Ext(routeext.IncompleteField); !isMarked {
-			return r, err
 		}
 	}
 	return fallback, failure

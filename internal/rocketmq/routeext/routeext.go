@@ -93,8 +93,8 @@ const DepartedNamespace = "CASTOR_DEPARTED_BROKERS"
 // brokers.
 const OwnerField = "castorOwnerOf"
 
-// IncompleteField marks the routes and the cluster info of a name server that has restarted, while a broker group of
-// its last run has not registered again. Another name server may know more.
+// IncompleteField marks the routes, topic lists and cluster info of a name server that has restarted, until the
+// master of each broker group of its last run has registered, or a minute has passed. Another may know more.
 const IncompleteField = "castorIncomplete"
 
 // HealthField in GET_BROKER_CLUSTER_INFO asks for a field of the same name, which holds a Health.
