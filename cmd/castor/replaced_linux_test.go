@@ -28,9 +28,21 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 		t.Cleanup(stop)
 		return stop
 	}
+	var output []byte // That of the last attempt of await.
 	await := func(line string) {
-		check.Within(t, 2*time.Minute, line, func() bool { return c.shell(line).Run() == nil })
+		t.Helper()
+		check.Within(t, 2*time.Minute, line, func() bool {
+			var err error
+			output, err = c.shell(line).CombinedOutput()
+			return err == nil
+		})
 	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			logs, _ := c.shell("tail -n 100 *.log").CombinedOutput()
+			t.Logf("the last output:\n%s\nthe logs:\n%s", output, logs)
+		}
+	})
 	const castor = "CASTOR_PROFILE=cluster/profile ./castor "
 	write(hosts[:3])
 	stopOld := start(old)
