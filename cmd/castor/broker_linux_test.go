@@ -34,6 +34,8 @@ func TestMain(m *testing.M) {
 type cluster struct {
 	t         *testing.T
 	dir, host string
+
+	neighbours []string // See neighbour.
 }
 
 // env returns the environment of a process, in which the use of the real disk has no effect.
@@ -126,19 +128,19 @@ func (c *cluster) call(conn *remoting.Conn, rc code.Request, h header.Appender, 
 func TestSupervisedBrokerKeepsItsAddress(t *testing.T) {
 	t.Parallel()
 	t.Run("systemd", func(t *testing.T) {
-		testSupervised(t, 72, syscall.SIGKILL, "sh", "-c", `SYSTEMD_EXEC_PID=$$ exec "$@"`, "sh")
+		testSupervised(t, syscall.SIGKILL, "sh", "-c", `SYSTEMD_EXEC_PID=$$ exec "$@"`, "sh")
 	})
 	t.Run("process 1", func(t *testing.T) {
 		if out, err := exec.Command("unshare", "-Urpf", "--mount-proc", "true").CombinedOutput(); err != nil {
 			t.Skipf("no PID namespace: %v %s", err, out)
 		}
-		testSupervised(t, 73, syscall.SIGSTOP, "unshare", "-Urpf", "--mount-proc", "--kill-child")
+		testSupervised(t, syscall.SIGSTOP, "unshare", "-Urpf", "--mount-proc", "--kill-child")
 	})
 }
 
-func testSupervised(t *testing.T, network int, fault syscall.Signal, wrapper ...string) {
+func testSupervised(t *testing.T, fault syscall.Signal, wrapper ...string) {
 	t.Parallel()
-	c := &cluster{t, t.TempDir(), fmt.Sprintf("127.%d.%d.%d", network, os.Getpid()/250%250, 1+os.Getpid()%250)}
+	c := &cluster{t: t, dir: t.TempDir(), host: newHost()}
 	c.start("controller", "controller",
 		"controllerDLegerGroup=g controllerDLegerPeers=n0-HOST:18870 controllerDLegerSelfId=n0 controllerStorePath=DIR")
 	first := c.startBroker("first", 18911, wrapper...)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestBundleHasTheLogBeforeARestartButNotThatOfAContainer(t *testing.T) {
-	c := install(t, 98)
+	c := install(t)
 	c.run("mkdir logs && echo 'the previous start' >logs/namesrv.log", 0, "")
 	c.boot("names", "env CASTOR_LOG_DIR=logs ./castor namesrv", "")
 	keys := smallBroker + " listenPort=10911 storePathRootDir=store bindAddress=HOST"
@@ -24,7 +24,7 @@ func TestBundleHasTheLogBeforeARestartButNotThatOfAContainer(t *testing.T) {
 }
 
 func TestBundleHasNoSecretOfAFailedStart(t *testing.T) {
-	c := install(t, 181)
+	c := install(t)
 	c.boot("names", "./castor namesrv", "")
 	const broker = "./mqbroker -n HOST:9876"
 	for _, keys := range []string{

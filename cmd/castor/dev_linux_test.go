@@ -49,7 +49,7 @@ func (s *single) awaitEnd(t *testing.T) {
 }
 
 func TestDevSingleIsReadyAtItsLineAndLeavesNothing(t *testing.T) {
-	c := install(t, 211)
+	c := install(t)
 	for _, signal := range []os.Signal{syscall.SIGTERM, syscall.SIGINT, nil} {
 		s := c.startSingle("-watch-stdin -listen HOST -topic Orders:normal:2 -set autoCreateTopicEnable=false")
 		check.Equal(t, "pid", s.PID, s.cmd.Process.Pid)
@@ -73,7 +73,7 @@ func TestDevSingleIsReadyAtItsLineAndLeavesNothing(t *testing.T) {
 }
 
 func TestDevSingleLeavesNothingIfItsRunnerHasEnded(t *testing.T) {
-	c := install(t, 212)
+	c := install(t)
 	c.run(`TMPDIR="$HOME" ./castor dev -single -watch-stdin </dev/null && ! ls castor-dev-*`, 0, "")
 
 	reader, writer, err := os.Pipe()
@@ -88,8 +88,8 @@ func TestDevSingleLeavesNothingIfItsRunnerHasEnded(t *testing.T) {
 
 // Nothing listens on the advertised host, as inside a container whose ports are published.
 func TestDevSingleAdvertisesAHostThatItCannotReach(t *testing.T) {
-	c := install(t, 213)
-	const outside = "127.214.0.1"
+	c := install(t)
+	outside := c.neighbour(1)
 	s := c.startSingle("-listen HOST -advertise " + outside + " -topic Orders")
 	inside := func(addr string) string {
 		host, port, err := net.SplitHostPort(addr)
@@ -106,7 +106,7 @@ func TestDevSingleAdvertisesAHostThatItCannotReach(t *testing.T) {
 }
 
 func TestDevSingleKeepsAGivenFolderAndOutlastsItsInput(t *testing.T) {
-	c := install(t, 215)
+	c := install(t)
 	for _, want := range []string{"text\n", "text\ntext\n"} {
 		s := c.startSingle("-dir data -topic Orders")
 		check.NoError(t, s.stdin.Close())
@@ -118,7 +118,7 @@ func TestDevSingleKeepsAGivenFolderAndOutlastsItsInput(t *testing.T) {
 }
 
 func TestDevRefusesBadOptions(t *testing.T) {
-	c := install(t, 216)
+	c := install(t)
 	taken := check.Must(net.Listen("tcp", "127.0.0.1:0"))
 	defer func() { _ = taken.Close() }()
 	for options, want := range map[string]string{
@@ -135,7 +135,7 @@ func TestDevRefusesBadOptions(t *testing.T) {
 }
 
 func TestDevNumbersReplicasAsTheControllersDo(t *testing.T) {
-	c := install(t, 217)
+	c := install(t)
 	// The stores keep their ids, so after this exchange the first broker cannot have the first id.
 	c.run("./castor dev -once -dir data >first.log", 0, "")
 	c.run("cd data && mv store-1 s && mv store-2 store-1 && mv s store-2", 0, "")

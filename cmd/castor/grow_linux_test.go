@@ -31,7 +31,8 @@ func (c hostCluster) await(line string) {
 	var out []byte
 	defer func() {
 		if c.t.Failed() {
-			c.t.Logf("%s", out)
+			state, _ := c.shell("CASTOR_PROFILE=cluster/profile ./castor status; tail -n 100 *.log").CombinedOutput()
+			c.t.Logf("the last output:\n%s\nthe status and the logs:\n%s", out, state)
 		}
 	}()
 	check.Within(c.t, 2*time.Minute, line, func() bool {
@@ -48,9 +49,9 @@ func TestAClusterOfHostsGrowsAndShrinks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it runs eight hosts")
 	}
-	c := hostCluster{install(t, 231)}
+	c := hostCluster{install(t)}
 	var h []string
-	for i := range byte(8) {
+	for i := range 8 {
 		h = append(h, c.neighbour(i))
 	}
 	initHosts := func(flags string, hosts ...string) {

@@ -34,7 +34,7 @@ STOP
 `
 
 func TestManualStopsAndStartsTheWholeCluster(t *testing.T) {
-	c := install(t, 96)
+	c := install(t)
 	check.NoError(t, os.CopyFS(filepath.Join(c.dir, "ha"), os.DirFS(filepath.Join(repositoryRoot, "conf/ha"))))
 	stop := printed(t, daemonsPage, "Stopping and starting the whole cluster")[0]
 	shell := c.shell("exec >cluster.log 2>&1\n" + strings.ReplaceAll(wholeCluster, "STOP", stop))

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -138,29 +137,22 @@ nohup() { command nohup "$@" >>servers.log 2>&1; }
 `
 
 func TestManualRecipes(t *testing.T) {
-	install(t, 97).follow(recipeSetup, recipes)
+	install(t).follow(recipeSetup, recipes)
 }
 
 func TestManualRecipesWithUsers(t *testing.T) {
 	settings := printed(t, "docs/deploy/security.md", "Turning users on")[0]
-	install(t, 199).follow(recipeSetup+"cat >>conf/broker.conf <<'END'\n"+settings+"END\n", protectedRecipes)
+	install(t).follow(recipeSetup+"cat >>conf/broker.conf <<'END'\n"+settings+"END\n", protectedRecipes)
 }
 
 func TestTutorial(t *testing.T) {
-	c := install(t, 200)
+	c := install(t)
 	setup := fmt.Sprintf(`set -e
 ln -s . bin
 sed -i 's/127[.]0[.]0[.]1/HOST/g; s/127[.]0[.]0[.]2/%s/g; s/127[.]0[.]0[.]3/%s/g' conf/tutorial/*
 export PATH="$HOME/bin:$PATH" ROCKETMQ_PORT_KEEPER_MILLIS=0 ROCKETMQ_WATCHDOG_TIMEOUT_MILLIS=0
 `, c.neighbour(1), c.neighbour(2))
 	c.follow(setup, tutorialRecipes(manual.Pages(t, repositoryRoot)))
-}
-
-// neighbour returns the test's loopback address in the nth network after its own.
-func (c *cluster) neighbour(n byte) string {
-	address := netip.MustParseAddr(c.host).As4()
-	address[1] += n
-	return netip.AddrFrom4(address).String()
 }
 
 // comparedElsewhere names the tests that compare all samples of a page without being recipes.
@@ -241,7 +233,7 @@ func (c *cluster) follow(script string, recipes []recipe) {
 // TestManualOptions compares the manual's commands with their help texts. Package admin checks
 // mqadmin's, and package lint those of make and the test runners.
 func TestManualOptions(t *testing.T) {
-	c, helpTexts := install(t, 97), map[string]string{}
+	c, helpTexts := install(t), map[string]string{}
 	option := regexp.MustCompile(`^--?([a-z][\w-]*)`)
 	for _, line := range manual.Commands(manual.Pages(t, repositoryRoot)) {
 		name, args := line.Program, line.Args

@@ -11,38 +11,14 @@ import (
 )
 
 func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
-	c := install(t, 221)
-	var hosts []string
-	for network := 221; network <= 224; network++ {
-		hosts = append(hosts, strings.Replace(c.host, "221", fmt.Sprint(network), 1))
-	}
+	c := hostCluster{install(t)}
+	hosts := []string{c.host, c.neighbour(1), c.neighbour(2), c.neighbour(3)}
 	old, next := hosts[0], hosts[3]
 	write := func(hosts []string) {
 		c.run("./castor init -set dataDir=data -set mappedFileSizeCommitLog=8m -set messageIndexEnable=false "+
 			"-set console.listen=off "+strings.Join(hosts, " "), 0, "")
 	}
-	start := func(host string) (stop func()) {
-		cmd := c.shell(fmt.Sprintf("exec ./castor server -c cluster/%s/castor.conf >%[1]s.log 2>&1", host))
-		check.NoError(t, cmd.Start())
-		stop = func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() }
-		t.Cleanup(stop)
-		return stop
-	}
-	var output []byte // That of the last attempt of await.
-	await := func(line string) {
-		t.Helper()
-		check.Within(t, 2*time.Minute, line, func() bool {
-			var err error
-			output, err = c.shell(line).CombinedOutput()
-			return err == nil
-		})
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			logs, _ := c.shell("tail -n 100 *.log").CombinedOutput()
-			t.Logf("the last output:\n%s\nthe logs:\n%s", output, logs)
-		}
-	})
+	start, await := c.startHost, c.await
 	const castor = "CASTOR_PROFILE=cluster/profile ./castor "
 	write(hosts[:3])
 	stopOld := start(old)
@@ -73,20 +49,20 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 }
 
 func TestTheCheckOfAServerReadsItsSecret(t *testing.T) {
-	c := install(t, 225)
+	c := install(t)
 	const checkFile = "./castor server -check -c cluster/HOST/castor.conf"
 	c.run("./castor init HOST && "+checkFile, 0, "")
 	c.run(": >cluster/HOST/cluster.secret; "+checkFile, 1, "clusterSecretFile")
 }
 
 func TestAddedHostsCreateNoSecondCluster(t *testing.T) {
-	c := install(t, 226)
-	h := func(network int) string { return strings.Replace(c.host, "226", fmt.Sprint(network), 1) }
-	for _, hosts := range [][]string{{h(228), h(229), h(230)}, {h(226), h(229), h(230)}, {h(226), h(227), h(230)}} {
+	c := install(t)
+	h := c.neighbour
+	for _, hosts := range [][]string{{h(2), h(3), h(4)}, {h(0), h(3), h(4)}, {h(0), h(1), h(4)}} {
 		c.run("./castor init -set dataDir=data -set mappedFileSizeCommitLog=8m -set messageIndexEnable=false "+
 			"-set console.listen=off "+strings.Join(hosts, " "), 0, "")
 	}
-	for _, host := range []string{h(226), h(227)} {
+	for _, host := range []string{h(0), h(1)} {
 		cmd := c.shell(fmt.Sprintf("exec ./castor server -c cluster/%s/castor.conf >%[1]s.log 2>&1", host))
 		check.NoError(t, cmd.Start())
 		t.Cleanup(func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() })

@@ -11,7 +11,7 @@ import (
 )
 
 func TestRetiredBrokerWaitsToBeRemovedIfAsked(t *testing.T) {
-	c := install(t, 135)
+	c := install(t)
 	const refusal = "the broker group of this store has been retired"
 	c.run("mkdir store && echo a >store/castor.retired", 0, "")
 	const broker = " ROCKETMQ_BIND_ADDRESS=HOST ./castor broker"

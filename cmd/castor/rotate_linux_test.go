@@ -22,7 +22,7 @@ func TestEverySecretIsRotatedUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it runs three hosts")
 	}
-	c := hostCluster{install(t, 221)}
+	c := hostCluster{install(t)}
 	h := []string{c.neighbour(0), c.neighbour(1), c.neighbour(2)}
 	const env = `export CASTOR_PROFILE=cluster/profile PATH="$PWD:$PATH"; `
 	run := func(line string, exitCode int, output string) {

@@ -26,8 +26,8 @@ type singleServer struct {
 	names, probe string
 }
 
-func newSingleServer(t *testing.T, network int) *singleServer {
-	c := install(t, network)
+func newSingleServer(t *testing.T) *singleServer {
+	c := install(t)
 	port := check.Must(freeport.Range(c.host, 8))
 	text := fmt.Sprintf("host=%s\nnamesrv.listenPort=%d\nmetricsPromExporterPort=%d\ngrpcServerPort=%d\n"+
 		"console.listen=%[1]s:%[5]d\nbroker.listenPort=%d\nmappedFileSizeCommitLog=8m\nmessageIndexEnable=false\n",
@@ -74,7 +74,7 @@ func (s *singleServer) pid(part string) int {
 }
 
 func TestServerKeepsItsDataAndItsOtherParts(t *testing.T) {
-	s := newSingleServer(t, 192)
+	s := newSingleServer(t)
 	s.start()
 	s.run("./mqadmin updateTopic -c DefaultCluster -t T && echo one | ./castor produce T", 0, "")
 	s.run("./mqadmin updateBrokerConfig -c DefaultCluster -k portKeeperMillis -v 1234", 0, "")
@@ -104,6 +104,6 @@ func TestServerKeepsItsDataAndItsOtherParts(t *testing.T) {
 }
 
 func TestServerWithAMissingFileStartsNothing(t *testing.T) {
-	s := newSingleServer(t, 193)
+	s := newSingleServer(t)
 	s.run("echo clusterSecretFile=none >>castor.conf; ./castor server -c castor.conf", 1, "no such file")
 }

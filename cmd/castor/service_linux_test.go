@@ -67,7 +67,7 @@ func (m *manager) start(c *cluster, command string) {
 }
 
 func TestAServiceIsActiveOnceItServes(t *testing.T) {
-	s, m := newSingleServer(t, 241), newManager(t)
+	s, m := newSingleServer(t), newManager(t)
 	s.run("echo useEpollNativeSelector=true >>castor.conf", 0, "")
 	m.start(s.cluster, "./castor server -c castor.conf")
 	m.await("^READY=1$")
@@ -84,7 +84,7 @@ func TestAServiceIsActiveOnceItServes(t *testing.T) {
 }
 
 func TestALastingMistakeEndsAServiceWithItsCause(t *testing.T) {
-	s, m := newSingleServer(t, 242), newManager(t)
+	s, m := newSingleServer(t), newManager(t)
 	taken := check.Must(net.Listen("tcp", s.host+":0"))
 	defer taken.Close()
 	port := taken.Addr().(*net.TCPAddr).Port
@@ -106,7 +106,7 @@ func TestALastingMistakeEndsAServiceWithItsCause(t *testing.T) {
 }
 
 func TestAServiceOutlastsAPassingFailure(t *testing.T) {
-	s, m := newSingleServer(t, 243), newManager(t)
+	s, m := newSingleServer(t), newManager(t)
 	s.run("mkdir store; echo storePathRootDir=$PWD/store >>castor.conf", 0, "")
 	lock := check.Must(vfs.OS{}.Lock(filepath.Join(s.dir, "store", "lock")))
 	m.start(s.cluster, "./castor server -c castor.conf")
@@ -116,19 +116,18 @@ func TestAServiceOutlastsAPassingFailure(t *testing.T) {
 }
 
 func TestTheFirstHostOfThreeIsActiveAndSaysWhatItAwaits(t *testing.T) {
-	c, m := install(t, 244), newManager(t)
-	other := func(network string) string { return strings.Replace(c.host, "244", network, 1) }
+	c, m := install(t), newManager(t)
 	c.run("./castor init -set dataDir=data -set mappedFileSizeCommitLog=8m -set messageIndexEnable=false "+
-		"-set console.listen=off HOST "+other("245")+" "+other("246"), 0, "")
+		"-set console.listen=off HOST "+c.neighbour(1)+" "+c.neighbour(2), 0, "")
 	m.start(c, "./castor server -c cluster/HOST/castor.conf")
 	lines := m.await("^READY=1$")
 	check.Equal(t, "the status", strings.Contains(strings.Join(lines, "\n"), "STATUS=not ready: broker: "), true)
-	c.run("CASTOR_PROFILE=cluster/profile NAMESRV_ADDR= ./castor status -wait 1ms", 1, other("245"))
+	c.run("CASTOR_PROFILE=cluster/profile NAMESRV_ADDR= ./castor status -wait 1ms", 1, c.neighbour(1))
 }
 
 // A port that the server chose for a part could be one that another part is about to take.
 func TestPartsListenOnlyOnTheirOwnPorts(t *testing.T) {
-	s := newSingleServer(t, 247)
+	s := newSingleServer(t)
 	s.start()
 	for _, part := range []string{"namesrv", "broker", "proxy"} {
 		s.run(fmt.Sprintf("! ss -Hltunp | grep -F pid=%d, | grep -v -F ' HOST:'", s.pid(part)), 0, "")

@@ -24,10 +24,9 @@ import (
 const smallBroker = "brokerName=a brokerIP1=HOST brokerIP2=HOST mappedFileSizeCommitLog=8m messageIndexEnable=false "
 
 // install returns a cluster whose directory is a home with the mq* scripts in it.
-func install(t *testing.T, network int) *cluster {
+func install(t *testing.T) *cluster {
 	t.Parallel()
-	host := fmt.Sprintf("127.%d.%d.%d", network, os.Getpid()/250%250, 1+os.Getpid()%250)
-	c := &cluster{t, filepath.Join(t.TempDir(), "a home"), host}
+	c := &cluster{t: t, dir: filepath.Join(t.TempDir(), "a home"), host: newHost()}
 	self, err := os.Executable()
 	check.NoError(t, err)
 	check.NoError(t, os.Mkdir(c.dir, 0o700))
@@ -69,7 +68,7 @@ func (c *cluster) boot(name, line, keys string) *exec.Cmd {
 }
 
 func TestQuickStart(t *testing.T) {
-	c := install(t, 74)
+	c := install(t)
 	names := c.boot("names", "nohup sh mqnamesrv", "")
 	check.NoError(t, names.Process.Signal(syscall.SIGHUP))
 	broker := c.boot("broker", "env JAVA_OPT_EXT='-Xmx1g -Duser.home=data' sh mqbroker -n HOST:9876 traceOn=true",
@@ -91,7 +90,7 @@ func TestQuickStart(t *testing.T) {
 }
 
 func TestHangupAndTLSOption(t *testing.T) {
-	c := install(t, 75)
+	c := install(t)
 	const env = "env --default-signal=HUP JAVA_OPT=-Dtls.server.mode=enforcing "
 	names := c.boot("names", env+"sh mqnamesrv", "")
 	broker := c.boot("broker", env+"./castor broker -n HOST:9876", smallBroker)
@@ -110,7 +109,7 @@ func TestHangupAndTLSOption(t *testing.T) {
 
 // The three members share a home, and each has one of the forms of a controller's file.
 func TestControllerModeOnOneHost(t *testing.T) {
-	c := install(t, 76)
+	c := install(t)
 	const quorum = "controllerDLegerGroup=g controllerDLegerPeers=n0-HOST:9801;n1-HOST:9802;n2-HOST:9803 "
 	c.boot("n0", "sh mqnamesrv", "<!-- text --> "+quorum+"controllerDLegerSelfId=n0 enableControllerInNamesrv=true")
 	c.boot("n1", "sh mqcontroller", quorum+"controllerDLegerSelfId=n1")
@@ -140,7 +139,7 @@ func TestControllerModeOnOneHost(t *testing.T) {
 }
 
 func TestNoArgumentIsDropped(t *testing.T) {
-	c := install(t, 77)
+	c := install(t)
 	for _, command := range []string{"doctor", "store export", "dev", "chaos", "version", "shutdown broker"} {
 		c.run("./castor "+command+" stray", 1, "unexpected argument")
 	}
@@ -151,7 +150,7 @@ func TestNoArgumentIsDropped(t *testing.T) {
 }
 
 func TestCheckOfAFileNamesWhatATakeOverWouldHide(t *testing.T) {
-	c := install(t, 91)
+	c := install(t)
 	c.run("mkdir -p store/kvStore && echo x >store/kvStore/1.sst && echo enableLmq=true >f", 0, "")
 	c.run("sh mqbroker -c f -p", 1, "folder kvStore")
 	c.run("sh mqbroker -c f", 1, "folder kvStore")
@@ -161,7 +160,7 @@ func TestCheckOfAFileNamesWhatATakeOverWouldHide(t *testing.T) {
 
 // The binary gets a hard link, because its real place decides which installation it reads.
 func TestProxyReadsTheFilesOfItsInstallation(t *testing.T) {
-	c := install(t, 78)
+	c := install(t)
 	c.run(`mkdir bin conf && { ln -L castor bin/castor || cp castor bin/castor; } && bin/castor scripts &&
 		echo '{"grpcServerPort": 18081, "enableACL": true}' >conf/rmq-proxy.json &&
 		printf 'brokerName=installed\nauthenticationEnabled=true\n' >conf/broker.conf`, 0, "")
@@ -172,7 +171,7 @@ func TestProxyReadsTheFilesOfItsInstallation(t *testing.T) {
 }
 
 func TestLocalModeIsABrokerAndAProxy(t *testing.T) {
-	c := install(t, 79)
+	c := install(t)
 	c.boot("names", "sh mqnamesrv", "")
 	const keys = smallBroker + "namesrvAddr=HOST:9876 bindAddress=HOST"
 	c.run(`printf '%s\n' `+keys+` >b.conf`, 0, "")
@@ -202,7 +201,7 @@ func TestLocalModeIsABrokerAndAProxy(t *testing.T) {
 }
 
 func TestDevNamesTheOptionForATakenPort(t *testing.T) {
-	c := install(t, 84)
+	c := install(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	check.NoError(t, err)
 	defer func() { _ = taken.Close() }()
@@ -212,7 +211,7 @@ func TestDevNamesTheOptionForATakenPort(t *testing.T) {
 }
 
 func TestDevTakesTheLargestMessageWithLittleDisk(t *testing.T) {
-	c := install(t, 182)
+	c := install(t)
 	servers, err := devcmd.Start(t.Context(), c.dir, 0, 0)
 	check.NoError(t, err)
 	defer func() { check.NoError(t, servers.Stop()) }()
@@ -229,7 +228,7 @@ func TestDevTakesTheLargestMessageWithLittleDisk(t *testing.T) {
 }
 
 func TestDevEndsQuietlyDuringItsDemonstration(t *testing.T) {
-	c := install(t, 85)
+	c := install(t)
 	dev := c.shell(`TMPDIR="$HOME" exec ./castor dev -namesrv-port 0 -port 0 -proxy-port 0 >dev.log 2>&1`)
 	check.NoError(t, dev.Start())
 	t.Cleanup(func() { _, _ = dev.Process.Kill(), dev.Wait() })
@@ -242,7 +241,7 @@ func TestDevEndsQuietlyDuringItsDemonstration(t *testing.T) {
 }
 
 func TestLocalProxyFollowsThePasswordOfTheFirstUser(t *testing.T) {
-	c := install(t, 191)
+	c := install(t)
 	c.boot("names", "sh mqnamesrv", "")
 	const keys = smallBroker + "namesrvAddr=HOST:9876 authenticationEnabled=true authorizationEnabled=true " +
 		`initAuthenticationUser={"username":"root","password":"first"}`
@@ -266,7 +265,7 @@ func TestLocalProxyFollowsThePasswordOfTheFirstUser(t *testing.T) {
 }
 
 func TestLocalModeWithAnAddressServerAndAnUnreachableBrokerIP1(t *testing.T) {
-	c := install(t, 197)
+	c := install(t)
 	c.boot("names", "sh mqnamesrv", "")
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintln(w, c.host+":9876")

@@ -105,7 +105,7 @@ const (
 )
 
 func TestReplacingAndMovingReplicas(t *testing.T) {
-	c := install(t, 81)
+	c := install(t)
 	c.perform(
 		printed(t, daemonsPage, "Replacing a broker's disk"),
 		[]string{"result disk bin/castor status", "lose broker-2", "retry bin/mqadmin sendMessage -t Orders -p second"},
@@ -133,7 +133,7 @@ func TestReplacingAndMovingReplicas(t *testing.T) {
 }
 
 func TestRestoringOneGroupOfTwo(t *testing.T) {
-	c := install(t, 82)
+	c := install(t)
 	const send = "retry bin/mqadmin sendMessage -i 0 "
 	restore := printed(t, daemonsPage, "Restoring a broker group")
 	c.perform(
@@ -217,7 +217,7 @@ func TestSizingCalculation(t *testing.T) {
 // The broker's files are a thousandth of their default size, and so is the reserve of 8 GiB.
 func TestSizingPredictsTheDisk(t *testing.T) {
 	const messages, pops, reserve = 30000, 500, 8 << 20
-	c := install(t, 83)
+	c := install(t)
 	c.boot("names", "sh mqnamesrv", "")
 	c.boot("broker", "sh mqbroker -n HOST:9876", "brokerIP1=HOST brokerIP2=HOST mappedFileSizeCommitLog=1m "+
 		"mappedFileSizeConsumeQueue=20480 maxHashSlotNum=5000 maxIndexNum=20000")

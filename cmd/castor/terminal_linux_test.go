@@ -58,7 +58,7 @@ func TestTerminal(t *testing.T) {
 	check.NoError(t, runMqadmin(t, "updateTopic -c DefaultCluster -t Orders -n "+servers.Names))
 	check.NoError(t, runMqadmin(t, "updateSubGroup -c DefaultCluster -g billing -n "+servers.Names))
 	servers.AwaitRoute("Orders")
-	c := install(t, 97)
+	c := install(t)
 	check.NoError(t, os.WriteFile(filepath.Join(c.dir, "topics.json"), nil, 0o600))
 	open := func(t *testing.T, shell string) *terminal {
 		name := strings.Fields(shell)[0]

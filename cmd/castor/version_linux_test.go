@@ -21,7 +21,7 @@ func TestVersionOfABuild(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip(err)
 	}
-	c := install(t, 80)
+	c := install(t)
 	root, err := filepath.Abs(repositoryRoot)
 	check.NoError(t, err)
 	c.run("ROOT='"+root+"'; "+versionSetup, 0, "")
