@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -49,6 +50,8 @@ type Config struct {
 	TLS *tls.Config
 	// Log receives a line for each login and change.
 	Log *zap.Logger
+	// Clock ages sessions and what they keep. Nil means the real one.
+	Clock clock.Clock
 }
 
 // Server is a web console.
@@ -117,7 +120,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.TLS != nil {
 		listener = tls.NewListener(listener, cfg.TLS)
 	}
-	s := &Server{cfg: cfg, listener: listener, clock: clock.Real{}}
+	s := &Server{cfg: cfg, listener: listener, clock: cmp.Or[clock.Clock](cfg.Clock, clock.Real{})}
 	s.sessions.byToken = map[string]*session{}
 	if !cfg.RequireLogin {
 		s.sessions.anonymous = &session{}

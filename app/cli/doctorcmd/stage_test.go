@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/app/cli/clustercmd"
 	"github.com/castor-mq/castor/app/console"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -64,7 +66,10 @@ func newStage(t *testing.T) *stage {
 	s.relay(broker, c.Brokers[0].Addr)
 
 	admin := adminclient.Config{NameServers: []string{s.names}, Transport: c.Transport, Timeout: check.Timeout}
-	web := check.Must(console.New(console.Config{Admin: admin, Listen: "127.0.0.1:0", Log: zap.NewNop()}))
+	// The console keeps verdicts that took long to read, so its clock stands still.
+	web := check.Must(console.New(console.Config{
+		Admin: admin, Listen: "127.0.0.1:0", Log: zap.NewNop(), Clock: clock.NewManual(time.Now()),
+	}))
 	testcluster.Run(t, web.Run)
 	s.console = web.URL()
 	return s
