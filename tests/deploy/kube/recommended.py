@@ -117,12 +117,12 @@ def refusals(release: Release, load: Load) -> None:
         "broker.volumeMounts[0].name=castor-tmp,broker.volumeMounts[0].mountPath=/home/rocketmq/store/commitlog":
             "the volume at /home/rocketmq/store/commitlog",
         "controller.config.controllerStorePath=/home/rocketmq/store/new": "controllerStorePath",
-        "tlsSecret=": "tlsMode=permissive",
+        "open=true,tlsSecret=": "tlsMode=permissive",
         "tlsSecret=other": "The upgrade is refused",
         "certManager.issuerRef.name=other": "may not trust",
-        "clusterSecret=": "clusterAuthMode=permissive",
+        "open=true,clusterSecret=": "clusterAuthMode=permissive",
         "clusterSecret=other": "The upgrade is refused",
-        "usersSecret=": "need usersSecret",
+        "open=true,usersSecret=": "need usersSecret",
         "usersSecret=other": "The upgrade is refused",
         "usersSecret=missing": "does not exist",
     }.items():
