@@ -5,7 +5,7 @@ import os
 import re
 import shlex
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -144,9 +144,10 @@ class Release:
 
         until("a whole cluster", whole, PATIENCE, 2)
 
-    def await_replacement(self, old: list[Pod]) -> None:
-        """Checks that new pods have replaced all old ones, and have started at the first attempt."""
+    def await_replacement(self, old: list[Pod], staying: Sequence[Pod] = ()) -> None:
+        """Checks that new pods have replaced the old ones but those that stay, and started at the first attempt."""
         self.settle(*self.groups())
         new = self.pods()
-        expect([pod.name for pod in new if pod.uid in {pod.uid for pod in old}], [], "the pods that were not replaced")
+        expect([pod.name for pod in new if pod.uid in {pod.uid for pod in old}], [pod.name for pod in staying],
+               "the pods that were not replaced")
         expect([pod.restarts for pod in new], [0] * len(old), "the restarts of the new pods")

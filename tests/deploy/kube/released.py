@@ -18,12 +18,12 @@ def install_release(release: Release) -> None:
 
 @under_load
 def new_chart(release: Release, load: Load) -> None:
-    """This chart takes over with the old values and the old image. All roles roll at once, and no send fails."""
-    old = release.pods()
+    """This chart takes over with the old values and the old image. All roles but the proxy roll, and no send fails."""
+    old, proxies = release.pods(), release.pods("mq-proxy")
     release.refuses(UPGRADE, '"broker.replicaCount" is unknown')
     release.refuses(f"{UNSET} --set broker.replicaCount=null", "set open=true")
     release.sh(f"{UNSET} --set broker.replicaCount=null,open=true,console.enabled=false {WAIT}")
-    release.await_replacement(old)
+    release.await_replacement(old, staying=proxies)
     load.finish()
 
 
