@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -120,6 +121,11 @@ func TestMasterWithAHungDiskClosesItsPorts(t *testing.T) {
 	repaired := make(chan struct{})
 	repair := sync.OnceFunc(func() { close(repaired) })
 	defer repair()
+	defer func() {
+		if t.Failed() { // Only the stacks say what waits for the disk.
+			_ = pprof.Lookup("goroutine").WriteTo(t.Output(), 1)
+		}
+	}()
 	f.disk = vfs.Faulty(vfs.Unsynced{}, func(_ vfs.Op, path string, _, _ int64) error {
 		if hung.Load() && vfs.Within(f.dir+"/r0", path) {
 			<-repaired
@@ -130,6 +136,7 @@ func TestMasterWithAHungDiskClosesItsPorts(t *testing.T) {
 	master, _ := f.container(files[0])
 	others, _ := f.container(files[1], files[2])
 	f.awaitStatus(master, "r", "2 of 3 replicas in sync")
+	f.awaitCopies(3) // A disk that hangs during a change of role leaves a replica that passes sends on.
 	q := f.queue(master, "r")
 	hung.Store(true)
 	f.await("connection refused", func() any { return f.trySend(q, "stuck") })

@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -29,6 +30,13 @@ type fixture struct {
 	secretFile string
 	disk       vfs.FS
 	client     *adminclient.Client
+}
+
+// These tests run several hosts in one process, and hang the disk of one. Pollers write the log, so that host would
+// stop the others too if they shared them.
+func TestMain(m *testing.M) {
+	netw.LeaveNetpoll()
+	m.Run()
 }
 
 func newFixture(t *testing.T) *fixture { return newFixtureWithSecret(t, "") }
