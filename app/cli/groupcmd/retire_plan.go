@@ -283,7 +283,8 @@ func (p *retirePlan) checkExclusiveTopics() error {
 	if len(p.exclusiveTopics) == 0 {
 		return nil
 	}
-	remedy := "copy them with " + cmdline.Build("castor group add %s -spread", p.want.Heirs[0]).String()
+	spread := cmdline.Build("castor group add %s -spread %s", p.want.Heirs[0], strings.Join(p.exclusiveTopics, ","))
+	remedy := "copy them with " + spread.String()
 	if p.stage != adminext.Serving { // That command is refused now.
 		remedy = "create them on " + p.want.Heirs[0] + " with mqadmin updateTopic"
 	}

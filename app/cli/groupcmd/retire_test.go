@@ -148,7 +148,8 @@ func TestRetireRefusesToStrandATopicAndCanBeCancelled(t *testing.T) {
 		g.retire("a -yes", "no other broker group of the cluster")
 		g.setUp("addWritePerm -b b", "updateTopic -b @a -t own", "updateTopic -c DefaultCluster -t half",
 			"updateTopic -b @b -t half -p 4", "updateTopic -c DefaultCluster -t fifo -a +message.type=FIFO")
-		g.retire("a -yes", `no other broker group takes the sends of ["half" "own"]`, "castor group add b -spread")
+		g.retire("a -yes", `no other broker group takes the sends of ["half" "own"]`,
+			"castor group add b -spread 'half,own'")
 		check.NoError(t, g.trySend("a", "own"))
 		check.NoError(t, g.trySend("a", "fifo"))
 		g.expect(g.watchRetire("a -yes -abandon own,half,typo", "", map[string]func(){

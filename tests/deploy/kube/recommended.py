@@ -199,6 +199,9 @@ def groups(release: Release, load: Load) -> None:
     for forced in f"{drop} --no-hooks", f"helm rollback mq {before} --no-hooks", "true":
         release.sh(f"{UPGRADE} {BOTH_GROUPS}; {forced}")
     check_unread(release, "kept")
+    tool = "kubectl exec mq-broker-b-0 --"
+    spread = release.refuses(f"{tool} castor group retire broker-a -yes", r"(castor group add \S+ -spread \S+), or")
+    release.sh(f"{tool} {spread} -yes")  # The ordered topics have stayed where they were.
     release.follow(GROUPS, 1)
     release.settle("broker-b")
     expect([pod for pod in release.pods() if "web" not in pod.ports], staying, "the pods that stay")
