@@ -61,7 +61,8 @@ func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, erro
 		}
 		if fallback == nil {
 			c.answered.Store(int32(index))
-			fallback, failure = r, err
+			fallback = r
+			failure = err
 			req.Timeout = secondOpinionTimeout
 		}
 	}

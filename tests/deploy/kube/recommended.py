@@ -235,8 +235,8 @@ def repair(release: Release) -> None:
           PATIENCE, 2)
     release.refuses("helm test mq", "mq-test-see-kubectl-logs failed")
     release.refuses(f"{UPGRADE} --set broker.config.storePathRootDir=/home/rocketmq/store/new", "storePathRootDir")
-    release.refuses(f"{UPGRADE} --set broker.groups={{broker-a}},strict=false",
-                    "mq-broker-b-0 does not say that it is retired")
+    exchange = "broker.groups={broker-a},broker.perGroup.broker-b=null,outside.nodePorts.broker-b=null"
+    release.refuses(f"{UNSET} --set {exchange}", "mq-broker-b-0 does not say that it is retired")
     release.sh(f"{UNSET} {selector}=null {WAIT}")
     release.settle("broker-b", replicas=1, controllers=1)
     check_unread(release, "repaired")
