@@ -730,11 +730,8 @@ var lockers = map[string][]string{
 	"broker/internal/retention/grace/settings.go": {
 		"NoteSettings",
 	},
-	"broker/internal/retention/unread/commands.go": {
-		"BeforeRemoval",
-	},
 	"broker/internal/retention/unread/master.go": {
-		"Reports", "accountOf", "publish", "reset",
+		"KeptBytes", "Reports", "accountOf", "publish", "reset",
 	},
 	"broker/internal/retention/unread/measure.go": {
 		"measure",
