@@ -256,3 +256,24 @@ func TestHistoryShowsEachReplicaThatJoins(t *testing.T) {
 		})
 	}
 }
+
+func TestHistoryShowsTheJoinOfAReplicaThatStopsAtOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		time.Sleep(10 * time.Second)
+		joins := func() int {
+			return len(g.master.client.allEvents(adminext.HistoryQuery{})) -
+				len(g.master.client.events(adminext.HistoryQuery{}))
+		}
+		known := joins()
+		g.replica.keys["storePathRootDir"] = t.TempDir()
+		g.replica.restart()
+		g.replica.until("the replica has an id", func() bool {
+			_, hasID := g.replica.ha.BrokerID()
+			return hasID
+		})
+		g.replica.restart()
+		time.Sleep(10 * time.Second)
+		check.Equal(t, "new joins", joins()-known, 1)
+	})
+}

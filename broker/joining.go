@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -16,24 +17,30 @@ const (
 	joinPoll    = 500 * time.Millisecond
 )
 
-// recordJoin adds to the history that this broker has joined its group, once it follows a master.
+// recordJoin adds to the history that this broker has joined its group, once it follows a master. The event waits in
+// the store until then, because the next start no longer knows that the replica is new.
 func (b *Broker) recordJoin(ctx context.Context) error {
-	for followed := false; !followed; {
-		followed = b.ha.HearsMaster() // The store records its group's format level during the next pause.
-		if !clock.Sleep(ctx, clock.Real{}, joinPoll) || b.ha.Role().IsMaster {
-			return nil
-		}
-	}
-	if !b.ha.IsNewReplica() {
+	if !b.ha.AwaitJoin(ctx) {
 		return nil
 	}
-	id, _ := b.ha.BrokerID()
+	id := cmp.Or(b.ha.ReplicaID(), b.conf.Load().BrokerId)
 	event := adminext.Event{
 		TimeMs: b.clk.NowMs(), Address: b.names.Addr(), Replica: b.names.Addr(),
 		Request: replicaJoin, Action: adminext.Changed,
 		Changes: []adminext.ValueChange{{Key: "replica " + strconv.FormatInt(id, 10), New: b.names.Addr()}},
 	}
 	subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
-	b.history.Write(replicaJoin, []*history.Entry{{Event: event, Subjects: subjects}}, 0)
+	entries := []*history.Entry{{Event: event, Subjects: subjects}}
+	intent := b.history.IntendHere(replicaJoin, entries)
+	for !b.ha.HearsMaster() {
+		if b.ha.Role().IsMaster { // It founds the group.
+			entries = nil
+			break
+		}
+		if !clock.Sleep(ctx, clock.Real{}, joinPoll) {
+			return nil
+		}
+	}
+	b.history.Finish(intent, entries, 0)
 	return nil
 }

@@ -304,7 +304,7 @@ func (c *Controlled) ObserveGroup(g *election.Membership) {
 }
 
 // ObserveNewID implements election.Observer.
-func (c *Controlled) ObserveNewID() { c.isNew.Store(true) }
+func (c *Controlled) ObserveNewID() { c.joins.Send() }
 
 // findPort precedes each connection to another replica. A broker of another history may have taken its
 // address, and may be master in an epoch of the same number.

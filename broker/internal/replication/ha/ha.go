@@ -46,8 +46,9 @@ type Mode interface {
 	ReplicaID() int64
 	// GroupID returns the id of the history that the store holds or is joining, or identity.Unknown.
 	GroupID() uint64
-	// IsNewReplica reports whether the store was no replica of the group when the broker started.
-	IsNewReplica() bool
+	// AwaitJoin waits until a store that was no replica of the group begins to join it, and reports whether that
+	// happened before ctx ended. It has one caller.
+	AwaitJoin(ctx context.Context) bool
 
 	// CheckSend returns the reason why a send could not be acknowledged soon, or nil.
 	CheckSend() error

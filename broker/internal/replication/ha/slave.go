@@ -53,7 +53,9 @@ func newSlave(cfg Config) (_ Mode, err error) {
 	node.HAAddr = s.findPort
 	node.OtherOrigin = func() bool { return s.mismatch.Load() != nil }
 	s.loadGroup()
-	s.isNew.Store(cfg.Store.Log.End() == 0)
+	if cfg.Store.Log.End() == 0 {
+		s.joins.Send()
+	}
 	s.node, err = replica.NewFixedSlave(node, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
 	if err != nil {
 		return nil, err
