@@ -200,6 +200,14 @@ func (t *Table) eachOf(k queueKey, ranges []Range, floor int64, f func(run, Rang
 	}
 }
 
+// copiedBytes estimates the size of the copies of a range of messages, apart from those below a log offset.
+func (t *Table) copiedBytes(k queueKey, r Range, floor int64) (bytes int64) {
+	if r.From < r.To {
+		t.eachOf(k, []Range{r}, floor, func(c run, r Range) { bytes += c.bytes(r) })
+	}
+	return bytes
+}
+
 // firstUncopied returns the lowest offset from a given one on that has no copy.
 func (t *Table) firstUncopied(k queueKey, offset int64) int64 {
 	for c, found := t.find(k, offset); found; c, found = t.find(k, offset) {

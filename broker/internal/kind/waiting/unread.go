@@ -179,23 +179,16 @@ func (s *Service) FirstKeepable(q *queue.Queue, offset int64) (int64, error) {
 }
 
 // Measure returns the space that the waiting messages of w take as copies. m belongs to that queue.
-func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (bytes int64, _ error) {
+func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (int64, error) {
 	r := w.Ranges[0]
 	uncopied := Range{min(s.Table.firstUncopied(w.key(), max(r.From, w.Min())), r.To), r.To}
 	err := m.update(ctx, w.Queue, uncopied, min(s.CommitLog.SegmentSize()/64, maxChunkBytes))
-	if r.From < uncopied.From {
-		w.Ranges = []Range{{r.From, uncopied.From}}
-		s.Table.each(w, func(c run, r Range) { bytes += c.bytes(r) })
-	}
-	return bytes + m.bytes, err
+	return s.Table.copiedBytes(w.key(), Range{r.From, uncopied.From}, w.floor) + m.bytes, err
 }
 
 // CopiedBytes estimates, from memory, the size of the unread messages from an offset on that exist only as copies.
-func (s *Service) CopiedBytes(q *queue.Queue, from int64) (bytes int64) {
-	if deleted := (Range{from, q.Min()}); deleted.From < deleted.To {
-		s.Table.eachOf(unreadKey(q), []Range{deleted}, s.logStart(), func(c run, r Range) { bytes += c.bytes(r) })
-	}
-	return bytes
+func (s *Service) CopiedBytes(q *queue.Queue, from int64) int64 {
+	return s.Table.copiedBytes(unreadKey(q), Range{from, q.Min()}, s.copyFloor())
 }
 
 // HasOnlyCopies reports whether a store has a copy, at or after an offset of q, whose first record is deleted.
