@@ -43,14 +43,17 @@ func (c *Client) CallNameServer(ctx context.Context, addr string, req Request) (
 // a key does not exist is an answer. If none answers, a refusal is preferred to any other error.
 // An answer with routeext.IncompleteField counts only if no other name server has a complete one.
 func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, error) {
-	var fallback *remoting.Reply
+	var (
+		marked    *remoting.Reply // It is the first answer that says that it may be incomplete.
+		markedErr error
+	)
 	failure := ErrNoNameServer
 	first := int(c.answered.Load())
 	for i := range c.NameServers {
 		index := (first + i) % len(c.NameServers)
 		r, err := c.CallNameServer(ctx, c.NameServers[index], req)
 		if err != nil && Code(err) != code.TopicNotExist && Code(err) != code.QueryNotFound {
-			if fallback == nil && Code(failure) == 0 {
+			if Code(failure) == 0 {
 				failure = err
 			}
 			continue
@@ -59,14 +62,17 @@ func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, erro
 			c.answered.Store(int32(index))
 			return r, err
 		}
-		if fallback == nil {
+		if marked == nil {
 			c.answered.Store(int32(index))
-			fallback = r
-			failure = err
+			marked = r
+			markedErr = err
 			req.Timeout = secondOpinionTimeout
 		}
 	}
-	return fallback, failure
+	if marked != nil {
+		return marked, markedErr
+	}
+	return nil, failure
 }
 
 // At returns a client that asks only the given name server.
