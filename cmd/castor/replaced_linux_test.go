@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -62,11 +61,8 @@ func TestAddedHostsCreateNoSecondCluster(t *testing.T) {
 		c.run("./castor init -set dataDir=data -set mappedFileSizeCommitLog=8m -set messageIndexEnable=false "+
 			"-set console.listen=off "+strings.Join(hosts, " "), 0, "")
 	}
-	for _, host := range []string{h(0), h(1)} {
-		cmd := c.shell(fmt.Sprintf("exec ./castor server -c cluster/%s/castor.conf >%[1]s.log 2>&1", host))
-		check.NoError(t, cmd.Start())
-		t.Cleanup(func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() })
-	}
+	hostCluster{c}.startHost(h(0))
+	hostCluster{c}.startHost(h(1))
 	check.Within(t, 2*time.Minute, "both say what they wait for", func() bool {
 		return c.shell("test $(grep -l 'creates no quorum' *.log | wc -l) = 2").Run() == nil
 	})
