@@ -226,7 +226,9 @@ func TestReplicaDoesNotConnectToAnotherHistoryAtItsMastersAddress(t *testing.T) 
 	})
 }
 
-func TestHistoryShowsEachReplicaThatJoins(t *testing.T) {
+// inEachMode runs a test with a group under controllers and with fixed roles. joins waits, and then counts the joins
+// in the history that have an action.
+func inEachMode(t *testing.T, test func(replica *testBroker, joins func(adminext.Action) int)) {
 	for _, fixed := range []bool{false, true} {
 		t.Run(fmt.Sprint("fixed=", fixed), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -237,43 +239,40 @@ func TestHistoryShowsEachReplicaThatJoins(t *testing.T) {
 					g := startGroup(t, nil)
 					master, replica = g.master, g.replica
 				}
-				joins := func() (n int) {
+				test(replica, func(action adminext.Action) (n int) {
 					time.Sleep(10 * time.Second)
 					for _, e := range master.client.allEvents(adminext.HistoryQuery{}) {
-						if e.Request == replicaJoin && e.Address != master.Addr() {
+						if e.Request == replicaJoin && e.Action == action && e.Address != master.Addr() {
 							n++
 						}
 					}
 					return n
-				}
-				check.Equal(t, "at first", joins(), 1)
-				replica.restart()
-				check.Equal(t, "after a restart", joins(), 1)
-				replica.keys["storePathRootDir"] = t.TempDir()
-				replica.restart()
-				check.Equal(t, "with a new store", joins(), 2)
+				})
 			})
 		})
 	}
 }
 
+func TestHistoryShowsEachReplicaThatJoins(t *testing.T) {
+	inEachMode(t, func(replica *testBroker, joins func(adminext.Action) int) {
+		check.Equal(replica.t, "at first", joins(adminext.Changed), 1)
+		replica.restart()
+		check.Equal(replica.t, "after a restart", joins(adminext.Changed), 1)
+		replica.keys["storePathRootDir"] = replica.t.TempDir()
+		replica.restart()
+		check.Equal(replica.t, "with a new store", joins(adminext.Changed), 2)
+		check.Equal(replica.t, "unconfirmed", joins(adminext.Unconfirmed), 0)
+	})
+}
+
 func TestHistoryShowsTheJoinOfAReplicaThatStopsAtOnce(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		g := startGroup(t, nil)
-		time.Sleep(10 * time.Second)
-		joins := func() int {
-			return len(g.master.client.allEvents(adminext.HistoryQuery{})) -
-				len(g.master.client.events(adminext.HistoryQuery{}))
-		}
-		known := joins()
-		g.replica.keys["storePathRootDir"] = t.TempDir()
-		g.replica.restart()
-		g.replica.until("the replica has an id", func() bool {
-			_, hasID := g.replica.ha.BrokerID()
-			return hasID
-		})
-		g.replica.restart()
-		time.Sleep(10 * time.Second)
-		check.Equal(t, "new joins", joins()-known, 1)
+	inEachMode(t, func(replica *testBroker, joins func(adminext.Action) int) {
+		check.Equal(replica.t, "at first", joins(adminext.Changed), 1)
+		replica.keys["storePathRootDir"] = replica.t.TempDir()
+		replica.restart()
+		time.Sleep(joinPoll / 2)
+		replica.restart()
+		check.Equal(replica.t, "unconfirmed", joins(adminext.Unconfirmed), 1)
+		check.Equal(replica.t, "confirmed", joins(adminext.Changed), 1)
 	})
 }

@@ -17,8 +17,8 @@ const (
 	joinPoll    = 500 * time.Millisecond
 )
 
-// recordJoin adds to the history that this broker has joined its group, once it follows a master. The event waits in
-// the store until then, because the next start no longer knows that the replica is new.
+// recordJoin adds to the history that this broker has joined its group, once it follows a master. An unconfirmed
+// event waits in the store until then, because the next start may no longer know that the replica is new.
 func (b *Broker) recordJoin(ctx context.Context) error {
 	if !b.ha.AwaitJoin(ctx) {
 		return nil
@@ -31,7 +31,8 @@ func (b *Broker) recordJoin(ctx context.Context) error {
 	}
 	subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
 	entries := []*history.Entry{{Event: event, Subjects: subjects}}
-	intent := b.history.IntendHere(replicaJoin, entries)
+	event.Action = adminext.Unconfirmed
+	intent := b.history.IntendHere(replicaJoin, []*history.Entry{{Event: event, Subjects: subjects}})
 	for !b.ha.HearsMaster() {
 		if b.ha.Role().IsMaster { // It founds the group.
 			entries = nil
