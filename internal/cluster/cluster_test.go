@@ -51,6 +51,8 @@ func (s *servers) Call(
 	case "restarted":
 		c.Code = int32(code.TopicNotExist)
 		h = rocketmq.WithFields(nil, routeext.IncompleteField, "true")
+	case "returning":
+		h = rocketmq.WithFields(nil, routeext.IncompleteField, "true")
 	case "follows":
 		h = &header.GetMetaDataResponse{ControllerLeaderAddress: value, Peers: "n0:" + addr + ";n1:dead;"}
 	case "elected":
@@ -78,6 +80,7 @@ func TestLookupTriesNameServersInTurn(t *testing.T) {
 		{"dead;lacking;good", "dead lacking", "lacking", code.TopicNotExist, 0},
 		{"restarted;silent;good", "restarted silent good", "good", 0, secondOpinionTimeout},
 		{"dead;restarted;refusing", "dead restarted refusing", "restarted refusing dead", code.TopicNotExist, 0},
+		{"restarted;returning;dead", "restarted returning dead", "returning dead restarted", 0, 0},
 		{"refusing; dead;", "refusing dead", "refusing dead", code.NoPermission, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

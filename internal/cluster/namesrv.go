@@ -41,10 +41,11 @@ func (c *Client) CallNameServer(ctx context.Context, addr string, req Request) (
 
 // Lookup asks the name servers in turn, beginning with the one that answered last. That a topic or
 // a key does not exist is an answer. If none answers, a refusal is preferred to any other error.
-// An answer with routeext.IncompleteField counts only if no other name server has a complete one.
+// An answer with routeext.IncompleteField counts only if no other name server has a complete one. Among such
+// answers, one that knows the topic or the key wins.
 func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, error) {
 	var (
-		marked    *remoting.Reply // It is the first answer that says that it may be incomplete.
+		marked    *remoting.Reply // It is the best answer that says that it may be incomplete.
 		markedErr error
 	)
 	failure := ErrNoNameServer
@@ -62,7 +63,7 @@ func (c *Client) Lookup(ctx context.Context, req Request) (*remoting.Reply, erro
 			c.answered.Store(int32(index))
 			return r, err
 		}
-		if marked == nil {
+		if isBetter := markedErr != nil && err == nil; marked == nil || isBetter {
 			c.answered.Store(int32(index))
 			marked = r
 			markedErr = err
