@@ -187,8 +187,9 @@ func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (int64, error)
 }
 
 // CopiedBytes estimates, from memory, the size of the unread messages from an offset on that exist only as copies.
+// It leaves out the copies that this replica has deleted, even if others may still have them.
 func (s *Service) CopiedBytes(q *queue.Queue, from int64) int64 {
-	return s.Table.copiedBytes(unreadKey(q), Range{from, q.Min()}, s.copyFloor())
+	return s.Table.copiedBytes(unreadKey(q), Range{from, q.Min()}, s.logStart())
 }
 
 // HasOnlyCopies reports whether a store has a copy, at or after an offset of q, whose first record is deleted.
