@@ -8,6 +8,13 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
+const (
+	// BrokerIsDown is the remark of a SERVICE_NOT_AVAILABLE that another replica gives in place of the dialed broker.
+	BrokerIsDown = "the broker at this address is down; its port keeper relays only producers and consumers"
+	// DirectField marks a request that only the dialed broker may serve, whatever its code.
+	DirectField = "castorDirect"
+)
+
 // Relayed reports whether the peer dialed a broker that is down, whose port keeper relays it here.
 func (c *Conn) Relayed() bool { return c.relayed }
 
@@ -15,11 +22,12 @@ func (c *Conn) Relayed() bool { return c.relayed }
 // whether it did. Otherwise tools, controllers and replicas would mistake this broker for the one
 // that is down.
 func refuseRelayed(r *Request) bool {
-	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded && !addressesProcess(code.Request(r.Code)) {
+	_, forwarded := r.Ext(rocketmq.HopField)
+	_, direct := r.Ext(DirectField)
+	if !forwarded && !direct && !addressesProcess(code.Request(r.Code)) {
 		return false
 	}
-	r.Reply(code.ServiceNotAvailable,
-		"the broker at this address is down; its port keeper relays only producers and consumers", nil, nil)
+	r.Reply(code.ServiceNotAvailable, BrokerIsDown, nil, nil)
 	return true
 }
 

@@ -35,6 +35,10 @@ const (
 var ErrLinkClosed = errors.New("the request is not forwarded to the broker: the client's session at the " +
 	"proxy has ended")
 
+// errMasterIsDown stands for the refusal of a replica to which a port keeper has relayed the connection. That is no
+// answer of the master, so the request waits as it does at a closed port.
+var errMasterIsDown = errors.New(remoting.BrokerIsDown)
+
 // EventFunc serves a request that a broker sends to a client. It must answer or park the request,
 // and must not block.
 type EventFunc func(broker string, r *remoting.Request)
@@ -267,6 +271,9 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 	req.NoteAttempt(reply, err)
 	if req.Code == code.HeartBeat {
 		to.noteHeartbeat(reply, err)
+	}
+	if err == nil && Unavailable(reply) && string(reply.Remark) == remoting.BrokerIsDown {
+		return nil, errMasterIsDown
 	}
 	return reply, err
 }

@@ -65,6 +65,27 @@ func TestARequestWaitsForTheNextMaster(t *testing.T) {
 	})
 }
 
+// An election takes longer than eight refusals if the leader of the controllers was on the master's host.
+func TestARequestWaitsWhileAPortKeeperAnswersForTheMaster(t *testing.T) {
+	fake.Run(t, nil, func(w *fake.World) {
+		isDown := func(r *fake.Request) { r.Reply(code.ServiceNotAvailable, remoting.BrokerIsDown, nil, nil) }
+		w.A.On(code.SendMessageV2, isDown)
+		w.A.On(code.GetMinOffset, func(r *fake.Request) {
+			if r.Fields[remoting.DirectField] == "" {
+				fake.Answer(nil, "")(r)
+			} else {
+				isDown(r)
+			}
+		})
+		done := startSend(w, newLink(w, nil))
+		w.Pass(2 * time.Second)
+		check.Equal(w, "the send has ended", len(done), 0)
+		check.Equal(w, "receives pass the group over", w.Cluster.Silent("a"), true)
+		w.SetBroker("a", w.B.Addr)
+		check.NoError(w, <-done)
+	})
+}
+
 func startSend(w *fake.World, link *upstream.Link) <-chan error {
 	done := make(chan error, 1)
 	go func() {
