@@ -9,7 +9,8 @@
 // Apache RocketMQ dispatches, retries and delivers timers in the background. So a step ends only when its
 // effect can be read, and no line depends on how long that took. If the transcripts still differ, Apache's
 // side runs again. Castor's side does not, because a race there is a fault. It runs once more only for the
-// listed races of mayBeJudgedAgain and mayBeSentBackAgain, or if a send was too slow or has an unknown outcome.
+// listed races of mayBeJudgedAgain and mayBeSentBackAgain, if a send was too slow or has an unknown outcome, or if a
+// master has failed between a pop and its answer.
 //
 // Where the manual lists a difference, Apache's side is driven so that it
 // gives Castor's result, or both sides avoid the case. Each such place names its row with side.allows.

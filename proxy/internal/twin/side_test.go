@@ -99,12 +99,15 @@ type side struct {
 type transcript struct {
 	lines []string
 	began []time.Time // By line, so that a difference can be found in the servers' logs.
+	// missesPop has the lines of the steps in which the answer to a pop may have been lost with a master.
+	missesPop map[int]bool
 }
 
 // run returns the transcript of a program.
 func (at *site) run(ctx context.Context, p program) transcript {
 	var lines []string
 	var began []time.Time
+	missesPop := map[int]bool{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	name := rand.Text()[:12]
@@ -115,7 +118,9 @@ func (at *site) run(ctx context.Context, p program) transcript {
 		began = append(began, time.Now())
 		err := attempt(func() {
 			s.noticeSwitch() // An earlier switch excuses nothing in this step.
+			epoch := s.knownEpoch
 			s.do(st)
+			missesPop[len(lines)] = s.mayMissPop(epoch)
 		})
 		names := strings.NewReplacer(s.topic, "T", s.group, "G")
 		lines = append(lines, names.Replace(fmt.Sprint(st, " ", strings.Join(s.notes, "; "))))
@@ -124,7 +129,7 @@ func (at *site) run(ctx context.Context, p program) transcript {
 			break
 		}
 	}
-	return transcript{lines, began}
+	return transcript{lines, began, missesPop}
 }
 
 // attempt returns the panic with which a step has given up.

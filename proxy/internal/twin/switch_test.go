@@ -1,6 +1,11 @@
 package twin
 
-import "github.com/castor-mq/castor/remoting/code"
+import (
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
 
 // mayBeOfSwitch reports whether a switch can explain the status of a read without messages.
 func mayBeOfSwitch(status string) bool {
@@ -31,6 +36,21 @@ func (s *side) noticeSwitch() bool {
 		}
 	}
 	return true
+}
+
+// mayMissPop reports whether the master of an epoch is gone, and the broker counts more messages in flight than the
+// application holds. A master that fails between a pop and its answer leaves them invisible, as any lost answer does.
+func (s *side) mayMissPop(epoch int32) bool {
+	if s.pulls() || s.epoch() == epoch {
+		return false
+	}
+	var stats body.ConsumeStats
+	reply := s.must(s.Broker, code.GetConsumeStats, nil, "consumerGroup", s.group)
+	inFlight := int64(0)
+	for _, row := range check.Must(&stats, fastjson.Unmarshal(reply.Body, &stats)).OffsetTable {
+		inFlight += row.PullOffset - row.ConsumerOffset
+	}
+	return inFlight > int64(len(s.unfinished))
 }
 
 func (m *remotingMember) beatIfConnected() {
