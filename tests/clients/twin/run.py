@@ -21,8 +21,11 @@ from tests.lib.suites import exit_on_sigterm
 
 SWITCH_SECONDS = 30
 APACHE_NICE = 7
+# The programs' clients send no periodic heartbeats, and a long program takes more than the default two minutes.
+SILENT_CLIENTS: Fields = {"channelExpiredTimeout": 600_000}
 # The programs decide their transactions themselves.
 BROKER_KEYS: Fields = {
+    **SILENT_CLIENTS,
     "timerWheelEnable": "true", "transactionTimeOut": 3600_000, "autoCreateTopicEnable": "false",
     "enableMixedMessageType": "true", "recallMessageEnable": "true",
 }
@@ -35,7 +38,7 @@ APACHE_BROKER_KEYS: Fields = {
 }
 APACHE_PROXY_KEYS: Fields = {
     "proxyMode": "CLUSTER", "rocketMQClusterName": clusters.CLUSTER_NAME, "localServeAddr": LOOPBACK,
-    "topicRouteServiceCacheRefreshSeconds": 1,
+    "topicRouteServiceCacheRefreshSeconds": 1, **SILENT_CLIENTS,
     "transactionDataExpireMillis": 3600_000, "transactionDataMaxWaitClearMillis": 0,
 }
 
