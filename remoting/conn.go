@@ -526,7 +526,7 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 		c.requests.Add(1)
 	}
 	if code.Request(r.Code) == readClockCode {
-		r.Reply(code.Success, "", clockReading{peerMs: processClock()}, nil)
+		r.Reply(code.Success, "", clockReading{peerMs: processClock(), isRelayed: c.relayed}, nil)
 		return
 	}
 	c.activity.noteRequest(widenedCode(r), r.since)

@@ -22,6 +22,8 @@ const (
 	readClockCode code.Request = 1923
 	// clockField holds the answer. Earlier releases and Apache's servers refuse the request.
 	clockField = "clock"
+	// relayedField is in the answer of a server to which a port keeper has relayed the connection.
+	relayedField = "relayed"
 	// maxClockAge is how long a reading is used.
 	maxClockAge = 30 * time.Second
 	// Two clocks are assumed to differ by no more than one part in clockDrift.
@@ -41,6 +43,7 @@ type clockReading struct {
 	peerMs    int64 // It is 0 if the peer does not observe deadlines.
 	received  time.Time
 	roundTrip time.Duration
+	isRelayed bool
 }
 
 // isUsable reports whether the reading is recent. The answer that a peer does not observe
@@ -48,7 +51,12 @@ type clockReading struct {
 func (r clockReading) isUsable() bool { return r.peerMs == 0 || time.Since(r.received) < maxClockAge }
 
 // AppendFields implements header.Appender.
-func (r clockReading) AppendFields(w *header.Writer) { w.Int(clockField, r.peerMs) }
+func (r clockReading) AppendFields(w *header.Writer) {
+	w.Int(clockField, r.peerMs)
+	if r.isRelayed {
+		w.Bool(relayedField, true)
+	}
+}
 
 // Deadline is a part of a header, which keeps a server from beginning the request late. The zero
 // Deadline adds nothing.
@@ -93,6 +101,7 @@ func (c *Conn) readClock(ctx context.Context) (*clockReading, error) {
 	if text, ok := reply.Ext(clockField); ok {
 		reading.peerMs, _ = strconv.ParseInt(text, 10, 64) // Text that is no number yields 0.
 	}
+	_, reading.isRelayed = reply.Ext(relayedField)
 	c.peerClock.Store(reading)
 	return reading, nil
 }

@@ -273,19 +273,6 @@ func TestProxyHeadersNeedTrust(t *testing.T) {
 	}
 }
 
-func TestARelayedRequestForTheDialedBrokerIsRefused(t *testing.T) {
-	s := newPKI(t).load(conf.TLS{})
-	s.TrustRelays(netip.Addr.IsLoopback)
-	nc := dialRaw(t, startMember(t, s))
-	relay := proxyproto.Header{Source: netip.MustParseAddrPort("192.0.2.7:1"), Tag: handoff.RelayTag}
-	check.Must(nc.Write(relay.Bytes()))
-	for field, isRefused := range map[string]bool{"other": false, DirectField: true, rocketmq.HopField: true} {
-		h := rocketmq.WithFields(nil, field, "true")
-		check.Must(nc.Write(AppendCommand(nil, &Command{Code: int32(code.HeartBeat)}, h, nil)))
-		check.Equal(t, field, bytes.Contains(readFrame(t, nc), []byte(BrokerIsDown)), isRefused)
-	}
-}
-
 func TestEncryptedWritesDoNotBlock(t *testing.T) {
 	p := newPKI(t)
 	s := p.load(p.secretKeys("a", "a"))

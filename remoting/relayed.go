@@ -1,6 +1,8 @@
 package remoting
 
 import (
+	"context"
+	"errors"
 	"os"
 
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
@@ -8,12 +10,17 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-const (
-	// BrokerIsDown is the remark of a SERVICE_NOT_AVAILABLE that another replica gives in place of the dialed broker.
-	BrokerIsDown = "the broker at this address is down; its port keeper relays only producers and consumers"
-	// DirectField marks a request that only the dialed broker may serve, whatever its code.
-	DirectField = "castorDirect"
-)
+// ErrRelayed means that a connection leads to another replica than the dialed one.
+var ErrRelayed = errors.New("the broker at this address is down; its port keeper relays only producers and consumers")
+
+// CheckDirect returns ErrRelayed if a port keeper has relayed a dialed connection. It may ask the peer.
+func (c *Conn) CheckDirect(ctx context.Context) error {
+	reading, err := c.readClock(ctx)
+	if err == nil && reading.isRelayed {
+		return ErrRelayed
+	}
+	return err
+}
 
 // Relayed reports whether the peer dialed a broker that is down, whose port keeper relays it here.
 func (c *Conn) Relayed() bool { return c.relayed }
@@ -22,12 +29,10 @@ func (c *Conn) Relayed() bool { return c.relayed }
 // whether it did. Otherwise tools, controllers and replicas would mistake this broker for the one
 // that is down.
 func refuseRelayed(r *Request) bool {
-	_, forwarded := r.Ext(rocketmq.HopField)
-	_, direct := r.Ext(DirectField)
-	if !forwarded && !direct && !addressesProcess(code.Request(r.Code)) {
+	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded && !addressesProcess(code.Request(r.Code)) {
 		return false
 	}
-	r.Reply(code.ServiceNotAvailable, BrokerIsDown, nil, nil)
+	r.Reply(code.ServiceNotAvailable, ErrRelayed.Error(), nil, nil)
 	return true
 }
 

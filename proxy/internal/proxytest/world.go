@@ -71,6 +71,7 @@ type World struct {
 	Proxy, Client                        *simnet.Endpoint
 
 	logs    *observer.ObservedLogs
+	host    *simnet.Endpoint // That of the servers.
 	servers *remoting.TLS
 
 	mu      sync.Mutex
@@ -93,7 +94,9 @@ func Run(t *testing.T, keys Keys, test func(*World)) {
 		host := func(ip string) *simnet.Endpoint { return network.Endpoint(netip.MustParseAddr(ip)) }
 		w.Proxy = host(ProxyHost)
 		w.Client = host(ClientHost)
-		w.TLS, w.servers = TLSOn(w.Proxy, w.Config.TLS), TLSOn(host(serverHost), conf.TLS{})
+		w.host = host(serverHost)
+		w.TLS = TLSOn(w.Proxy, w.Config.TLS)
+		w.servers = TLSOn(w.host, conf.TLS{})
 		w.startServers()
 		w.Guard = check.Must(guard.New(w.Config, w.Logger))
 		w.Cluster = upstream.New(upstream.Config{

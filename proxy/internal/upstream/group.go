@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -131,10 +130,9 @@ func (g *group) setMasterLocked(addr, source string) {
 // Brokers serve a probe on the connection's reader, so it waits in no queue.
 const probeCode = code.GetMinOffset
 
-var probeHeader = rocketmq.WithFields(
-	&header.GetMinOffsetRequest{Topic: rocketmq.SelfTestTopic}, remoting.DirectField, "true")
+var probeHeader = &header.GetMinOffsetRequest{Topic: rocketmq.SelfTestTopic}
 
-// probe asks a master in the background until it answers or is replaced. Any reply of its own counts.
+// probe asks a master in the background until it answers or is replaced. Any reply counts.
 func (g *group) probe(m *master) {
 	if m.probing.Swap(true) {
 		return

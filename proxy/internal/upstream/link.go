@@ -35,10 +35,6 @@ const (
 var ErrLinkClosed = errors.New("the request is not forwarded to the broker: the client's session at the " +
 	"proxy has ended")
 
-// errMasterIsDown stands for the refusal of a replica to which a port keeper has relayed the connection. That is no
-// answer of the master, so the request waits as it does at a closed port.
-var errMasterIsDown = errors.New(remoting.BrokerIsDown)
-
 // EventFunc serves a request that a broker sends to a client. It must answer or park the request,
 // and must not block.
 type EventFunc func(broker string, r *remoting.Request)
@@ -272,9 +268,6 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 	if req.Code == code.HeartBeat {
 		to.noteHeartbeat(reply, err)
 	}
-	if err == nil && Unavailable(reply) && string(reply.Remark) == remoting.BrokerIsDown {
-		return nil, errMasterIsDown
-	}
 	return reply, err
 }
 
@@ -335,6 +328,14 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	defer context.AfterFunc(m.ctx, cancel)()
 	conn, err := l.client.Conn(ctx, m.addr)
 	if err != nil {
+		return nil, err
+	}
+	// The replica behind a port keeper would refuse the requests, and drop the one-way ones. They wait for the next
+	// master instead, as at a closed port.
+	if err := conn.CheckDirect(ctx); err != nil {
+		if errors.Is(err, remoting.ErrRelayed) {
+			conn.Close()
+		}
 		return nil, err
 	}
 	isCastor, err := adaptTo(ctx, conn)

@@ -66,24 +66,26 @@ func TestARequestWaitsForTheNextMaster(t *testing.T) {
 }
 
 // An election takes longer than eight refusals if the leader of the controllers was on the master's host.
-func TestARequestWaitsWhileAPortKeeperAnswersForTheMaster(t *testing.T) {
-	fake.Run(t, nil, func(w *fake.World) {
-		isDown := func(r *fake.Request) { r.Reply(code.ServiceNotAvailable, remoting.BrokerIsDown, nil, nil) }
-		w.A.On(code.SendMessageV2, isDown)
-		w.A.On(code.GetMinOffset, func(r *fake.Request) {
-			if r.Fields[remoting.DirectField] == "" {
-				fake.Answer(nil, "")(r)
-			} else {
-				isDown(r)
-			}
+func TestRequestsWaitWhileAPortKeeperHoldsThePortOfTheMaster(t *testing.T) {
+	for _, isOneway := range []bool{false, true} {
+		fake.Run(t, nil, func(w *fake.World) {
+			w.A.RelayTo(w.B)
+			link, done := newLink(w, nil), make(chan error, 1)
+			go func() {
+				_, err := link.Do(w.Within(time.Minute), "a", upstream.Request{Code: ping, Oneway: isOneway})
+				done <- err
+			}()
+			w.Pass(2 * time.Second)
+			w.B.Count(ping, 0)
+			check.Equal(w, "requests that have ended", len(done), 0)
+			check.Equal(w, "receives pass the group over", w.Cluster.Silent("a"), true)
+
+			w.A.Stop()
+			w.A.Start()
+			check.NoError(w, <-done)
+			w.A.Count(ping, 1)
 		})
-		done := startSend(w, newLink(w, nil))
-		w.Pass(2 * time.Second)
-		check.Equal(w, "the send has ended", len(done), 0)
-		check.Equal(w, "receives pass the group over", w.Cluster.Silent("a"), true)
-		w.SetBroker("a", w.B.Addr)
-		check.NoError(w, <-done)
-	})
+	}
 }
 
 func startSend(w *fake.World, link *upstream.Link) <-chan error {
