@@ -89,7 +89,7 @@ func (c *comparison) difference(p program) string {
 	if p.pulls() {
 		isListedRace = mayBeSentBackAgain
 	}
-	if isListedRace(got.lines, want) || got.missesPop[equalLines(got.lines, want)] {
+	if isListedRace(got.lines, want) || got.lacksOnlyAPop(want) {
 		c.castorRepeats.Add(1)
 		got = c.castor(p)
 	}

@@ -99,15 +99,15 @@ type side struct {
 type transcript struct {
 	lines []string
 	began []time.Time // By line, so that a difference can be found in the servers' logs.
-	// missesPop has the lines of the steps in which the answer to a pop may have been lost with a master.
-	missesPop map[int]bool
+	// missesPop has the notes of the steps in which the answer to a pop may have been lost with a master, by line.
+	missesPop map[int][]string
 }
 
 // run returns the transcript of a program.
 func (at *site) run(ctx context.Context, p program) transcript {
 	var lines []string
 	var began []time.Time
-	missesPop := map[int]bool{}
+	missesPop := map[int][]string{}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	name := rand.Text()[:12]
@@ -116,13 +116,17 @@ func (at *site) run(ctx context.Context, p program) transcript {
 	for _, st := range slices.Concat([]step{{verb: "begin"}}, p.steps, []step{{verb: "end"}}) {
 		s.notes = nil
 		began = append(began, time.Now())
+		mayMissPop := false
 		err := attempt(func() {
 			s.noticeSwitch() // An earlier switch excuses nothing in this step.
 			epoch := s.knownEpoch
 			s.do(st)
-			missesPop[len(lines)] = s.mayMissPop(epoch)
+			mayMissPop = s.mayMissPop(epoch)
 		})
 		names := strings.NewReplacer(s.topic, "T", s.group, "G")
+		if mayMissPop {
+			missesPop[len(lines)] = strings.Split(names.Replace(strings.Join(s.notes, "\n")), "\n")
+		}
 		lines = append(lines, names.Replace(fmt.Sprint(st, " ", strings.Join(s.notes, "; "))))
 		if err != nil { // The name of the side keeps two broken runs from being equal.
 			lines[len(lines)-1] += fmt.Sprintf(" %s has broken off in %s: %v", at.Name, s.topic, err)

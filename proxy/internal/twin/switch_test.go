@@ -1,6 +1,9 @@
 package twin
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -51,6 +54,15 @@ func (s *side) mayMissPop(epoch int32) bool {
 		inFlight += row.PullOffset - row.ConsumerOffset
 	}
 	return inFlight > int64(len(s.unfinished))
+}
+
+// lacksOnlyAPop reports whether the first difference lies in such a step, and whether Castor's side has seen nothing
+// there that Apache's has not. So a failed request is not excused.
+func (t transcript) lacksOnlyAPop(apache []string) bool {
+	n := equalLines(t.lines, apache)
+	notes, mayMissPop := t.missesPop[n]
+	isOwn := func(note string) bool { return !strings.Contains(apache[n], note) }
+	return mayMissPop && !slices.ContainsFunc(notes, isOwn)
 }
 
 func (m *remotingMember) beatIfConnected() {
