@@ -273,6 +273,19 @@ func TestProxyHeadersNeedTrust(t *testing.T) {
 	}
 }
 
+func TestTheClockOfARelayedConnectionSaysSo(t *testing.T) {
+	s := newPKI(t).load(conf.TLS{})
+	for _, isRelayed := range []bool{false, true} {
+		nc := dialRaw(t, startMember(t, s))
+		if isRelayed {
+			relay := proxyproto.Header{Source: netip.MustParseAddrPort("192.0.2.7:1"), Tag: handoff.RelayTag}
+			check.Must(nc.Write(relay.Bytes()))
+		}
+		check.Must(nc.Write(AppendCommand(nil, &Command{Code: int32(readClockCode)}, nil, nil)))
+		check.Equal(t, "the answer is marked", bytes.Contains(readFrame(t, nc), []byte(relayedField)), isRelayed)
+	}
+}
+
 func TestEncryptedWritesDoNotBlock(t *testing.T) {
 	p := newPKI(t)
 	s := p.load(p.secretKeys("a", "a"))

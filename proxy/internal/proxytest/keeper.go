@@ -2,40 +2,46 @@ package proxytest
 
 import (
 	"context"
+	"encoding/binary"
 	"io"
 	"net"
-	"net/netip"
 	"sync"
 
-	"github.com/castor-mq/castor/internal/base/netw/handoff"
-	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
 )
 
-// RelayTo stops a server, and plays its port keeper, which relays each connection to another server.
-func (s *Server) RelayTo(other *Server) {
+const responseFlag = 1
+
+// Relay stops a server, and plays the replica behind its port keeper. That gives each request the answer of such a
+// replica to a request for its clock. A real one cannot be used, because the simulated network has no PROXY headers.
+func (s *Server) Relay() {
 	s.Stop()
 	listener := check.Must(s.world.host.Listen(s.Addr))
 	s.Stop = s.world.Start(func(ctx context.Context) error {
-		var relays sync.WaitGroup
-		defer relays.Wait()
+		var conns sync.WaitGroup
+		defer conns.Wait()
 		closeAtEnd(ctx, listener)
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			server := check.Must(s.world.host.Dial(ctx, other.Addr))
-			source := netip.MustParseAddrPort(client.RemoteAddr().String())
-			check.Must(server.Write(proxyproto.Header{Source: source, Tag: handoff.RelayTag}.Bytes()))
-			relays.Go(func() { pipe(ctx, client, server) })
-			relays.Go(func() { pipe(ctx, server, client) })
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			closeAtEnd(ctx, conn)
+			conns.Go(func() { answerAsRelayed(conn) })
 		}
 		return nil
 	})
 }
 
-// pipe copies until the source or ctx ends, and then closes the destination.
-func pipe(ctx context.Context, to, from net.Conn) {
-	closeAtEnd(ctx, from)
-	_, _ = io.Copy(to, from) // Either end may close at any time.
-	_ = to.Close()
+// answerAsRelayed returns when the connection ends.
+func answerAsRelayed(conn net.Conn) {
+	var size uint32
+	for binary.Read(conn, binary.BigEndian, &size) == nil {
+		frame := make([]byte, size)
+		var request remoting.Reply
+		if _, err := io.ReadFull(conn, frame); err != nil || request.Parse(frame) != nil {
+			return
+		}
+		answer := &remoting.Command{Opaque: request.Opaque, Flag: responseFlag}
+		_, _ = conn.Write(remoting.AppendCommand(nil, answer, Fields{"clock": "1", "relayed": "true"}, nil))
+	}
 }
 
 func closeAtEnd(ctx context.Context, c io.Closer) { context.AfterFunc(ctx, func() { _ = c.Close() }) }

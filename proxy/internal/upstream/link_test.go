@@ -69,14 +69,13 @@ func TestARequestWaitsForTheNextMaster(t *testing.T) {
 func TestRequestsWaitWhileAPortKeeperHoldsThePortOfTheMaster(t *testing.T) {
 	for _, isOneway := range []bool{false, true} {
 		fake.Run(t, nil, func(w *fake.World) {
-			w.A.RelayTo(w.B)
+			w.A.Relay()
 			link, done := newLink(w, nil), make(chan error, 1)
 			go func() {
 				_, err := link.Do(w.Within(time.Minute), "a", upstream.Request{Code: ping, Oneway: isOneway})
 				done <- err
 			}()
 			w.Pass(2 * time.Second)
-			w.B.Count(ping, 0)
 			check.Equal(w, "requests that have ended", len(done), 0)
 			check.Equal(w, "receives pass the group over", w.Cluster.Silent("a"), true)
 
