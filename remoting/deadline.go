@@ -88,6 +88,22 @@ func (c *Conn) Deadline(ctx context.Context, lifetime time.Duration) (Deadline, 
 	return Deadline{At: at, peerMs: reading.peerMs + (elapsed - elapsed/clockDrift).Milliseconds()}, nil
 }
 
+// PeerFacts are what the server of a dialed connection tells together with its clock.
+type PeerFacts struct {
+	ObservesDeadlines bool
+	// IsRelayed is set if a port keeper has led the connection to another replica than the dialed one.
+	IsRelayed bool
+}
+
+// DescribePeer may ask for the peer's clock.
+func (c *Conn) DescribePeer(ctx context.Context) (PeerFacts, error) {
+	reading, err := c.readClock(ctx)
+	if err != nil {
+		return PeerFacts{}, err
+	}
+	return PeerFacts{ObservesDeadlines: reading.peerMs != 0, IsRelayed: reading.isRelayed}, nil
+}
+
 func (c *Conn) readClock(ctx context.Context) (*clockReading, error) {
 	if last := c.peerClock.Load(); last != nil && last.isUsable() {
 		return last, nil

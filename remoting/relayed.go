@@ -1,7 +1,6 @@
 package remoting
 
 import (
-	"context"
 	"errors"
 	"os"
 
@@ -12,15 +11,6 @@ import (
 
 // ErrRelayed means that a connection leads to another replica than the dialed one.
 var ErrRelayed = errors.New("the broker at this address is down; its port keeper relays only producers and consumers")
-
-// CheckDirect returns ErrRelayed if a port keeper has relayed a dialed connection. It may ask the peer.
-func (c *Conn) CheckDirect(ctx context.Context) error {
-	reading, err := c.readClock(ctx)
-	if err == nil && reading.isRelayed {
-		return ErrRelayed
-	}
-	return err
-}
 
 // Relayed reports whether the peer dialed a broker that is down, whose port keeper relays it here.
 func (c *Conn) Relayed() bool { return c.relayed }

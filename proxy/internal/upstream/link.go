@@ -330,14 +330,6 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if err != nil {
 		return nil, err
 	}
-	// The replica behind a port keeper would refuse the requests, and drop the one-way ones. They wait for the next
-	// master instead, as at a closed port.
-	if err := conn.CheckDirect(ctx); err != nil {
-		if errors.Is(err, remoting.ErrRelayed) {
-			conn.Close()
-		}
-		return nil, err
-	}
 	isCastor, err := adaptTo(ctx, conn)
 	if err != nil {
 		return nil, err
@@ -368,19 +360,22 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 // Apache's brokers get JSON headers, because they read a binary one differently. They take an empty value
 // for null, which breaks the signature, and they do not know the codes of POP by their lower 16 bits. They
 // also get no forwardedHeader, whose fields they would take for a part of the signature.
+//
+// The replica behind a port keeper would refuse the requests, and drop the one-way ones. Its connection is closed, so
+// that they wait for the next master, as at a closed port.
 func adaptTo(ctx context.Context, conn *remoting.Conn) (isCastor bool, _ error) {
-	if conn.IsMember() {
+	peer, err := conn.DescribePeer(ctx)
+	switch {
+	case err != nil:
+		return false, err
+	case peer.IsRelayed:
+		conn.Close()
+		return false, remoting.ErrRelayed
+	case conn.IsMember(), peer.ObservesDeadlines:
 		return true, nil
 	}
-	deadline, err := conn.Deadline(ctx, maxWriteLifetime)
-	if err != nil {
-		return false, err
-	}
-	if deadline.At.IsZero() {
-		conn.UseEncoding(header.JSON)
-		return false, nil
-	}
-	return true, nil
+	conn.UseEncoding(header.JSON)
+	return false, nil
 }
 
 // rejoinAfterLoss rejoins a group whose master had no room for the client, if that master turns out to be
