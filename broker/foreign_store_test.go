@@ -276,3 +276,24 @@ func TestHistoryShowsTheJoinOfAReplicaThatStopsAtOnce(t *testing.T) {
 		check.Equal(replica.t, "confirmed", joins(adminext.Changed), 1)
 	})
 }
+
+func TestEmptySlaveWithoutAMasterJoinsNothing(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		master, slave := startFixedPair(t, "x")
+		master.stop()
+		slave.keys["storePathRootDir"] = t.TempDir()
+		slave.restart()
+		time.Sleep(time.Second)
+		slave.restart()
+		master.start()
+		slave.until("the copy", func() bool { return len(slave.all("T", 0)) == 1 })
+		time.Sleep(10 * time.Second)
+		var joins []adminext.Action
+		for _, e := range master.client.allEvents(adminext.HistoryQuery{}) {
+			if e.Request == replicaJoin {
+				joins = append(joins, e.Action)
+			}
+		}
+		check.Equal(t, "joins", fmt.Sprint(joins), fmt.Sprint([]adminext.Action{adminext.Changed, adminext.Changed}))
+	})
+}

@@ -1,13 +1,14 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -17,22 +18,37 @@ const (
 	joinPoll    = 500 * time.Millisecond
 )
 
-// recordJoin adds to the history that this broker has joined its group, once it follows a master. An unconfirmed
-// event waits in the store until then, because the next start may no longer know that the replica is new.
-func (b *Broker) recordJoin(ctx context.Context) error {
-	if !b.ha.AwaitJoin(ctx) {
+// join is the event of a new replica on its way into the history.
+type join struct {
+	once sync.Once
+	// begun is sent when the fields below are set.
+	begun   lifecycle.Signal
+	intent  *history.Intent
+	entries []*history.Entry
+}
+
+// beginJoin stores an unconfirmed join, because the next start may no longer know that the replica is new.
+func (b *Broker) beginJoin(id int64) {
+	b.join.once.Do(func() {
+		event := adminext.Event{
+			TimeMs: b.clk.NowMs(), Address: b.names.Addr(), Replica: b.names.Addr(),
+			Request: replicaJoin, Action: adminext.Changed,
+			Changes: []adminext.ValueChange{{Key: "replica " + strconv.FormatInt(id, 10), New: b.names.Addr()}},
+		}
+		subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
+		b.join.entries = []*history.Entry{{Event: event, Subjects: subjects}}
+		event.Action = adminext.Unconfirmed
+		b.join.intent = b.history.IntendHere(replicaJoin, []*history.Entry{{Event: event, Subjects: subjects}})
+		b.join.begun.Send()
+	})
+}
+
+// finishJoin confirms a join once this broker follows a master.
+func (b *Broker) finishJoin(ctx context.Context) error {
+	if !b.join.begun.Wait(ctx) {
 		return nil
 	}
-	id := cmp.Or(b.ha.ReplicaID(), b.conf.Load().BrokerId)
-	event := adminext.Event{
-		TimeMs: b.clk.NowMs(), Address: b.names.Addr(), Replica: b.names.Addr(),
-		Request: replicaJoin, Action: adminext.Changed,
-		Changes: []adminext.ValueChange{{Key: "replica " + strconv.FormatInt(id, 10), New: b.names.Addr()}},
-	}
-	subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
-	entries := []*history.Entry{{Event: event, Subjects: subjects}}
-	event.Action = adminext.Unconfirmed
-	intent := b.history.IntendHere(replicaJoin, []*history.Entry{{Event: event, Subjects: subjects}})
+	entries := b.join.entries
 	for !b.ha.HearsMaster() {
 		if b.ha.Role().IsMaster { // It founds the group.
 			entries = nil
@@ -42,6 +58,6 @@ func (b *Broker) recordJoin(ctx context.Context) error {
 			return nil
 		}
 	}
-	b.history.Finish(intent, entries, 0)
+	b.history.Finish(b.join.intent, entries, 0)
 	return nil
 }

@@ -131,7 +131,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("conflicts", b.conflicts.Run)
 	g.Go("marks", b.marks.Run)
 	g.Go("refused names", b.refusedBy.Run)
-	g.Go("joining", b.recordJoin)
+	g.Go("joining", b.finishJoin)
 	g.Go("readiness", b.readiness.Run)
 	g.Go("master services", b.journal.Run)
 	g.Go("readings", func(ctx context.Context) error { return rpc.ReportReadings(ctx, b.offsets, b.ha, b.client) })

@@ -132,6 +132,7 @@ type services struct {
 
 	account       *account.Reporter
 	history       *history.Service
+	join          join
 	roster        *alerts.Roster
 	deadLetters   *deadletter.Service
 	locator       *locate.Service
@@ -275,9 +276,11 @@ func (b *Broker) createClusterServices() (err error) {
 		FS: b.fs, Dir: b.store.Dir(), CommitLog: b.store.Log, Files: b.savedFiles, Log: b.log,
 		BrokerName: b.conf.Load().BrokerName, DelayOf: b.store.DelayOf,
 	}
+	b.join.begun = lifecycle.NewSignal()
 	b.ha, err = ha.New(ha.Config{
 		SaveLost: lost.Save,
 		Marks:    b.marks,
+		Joins:    b.beginJoin,
 		TLS:      b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded, Met: b.conflicts.Add,
 		HasWaitingReaders: func() bool { return b.polls.Len() > 0 },
 		Conf:              b.discovery.Config, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,

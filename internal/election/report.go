@@ -165,10 +165,8 @@ func checkEpochs(epochs ...int32) error {
 	return nil
 }
 
-// Observer is a replica that wants to know what the controllers say of its group. Its methods must not block.
+// Observer is a replica that wants to know what the controllers say of its group. It must not block.
 type Observer interface {
 	// ObserveGroup takes each membership that they state, before the role that comes with it.
 	ObserveGroup(*Membership)
-	// ObserveNewID is called when they have given the store a new broker id.
-	ObserveNewID()
 }

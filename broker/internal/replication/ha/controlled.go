@@ -77,6 +77,7 @@ func (c *Controlled) memberConfig() member.Config {
 		Learner:          keys.AsyncLearner,
 		HeartbeatTimeout: millis(keys.ControllerHeartBeatTimeoutMills),
 		Crowded:          c.cfg.Crowded,
+		Joins:            c.cfg.Joins,
 		AskPeriod:        millis(keys.SyncBrokerMetadataPeriod),
 		Controllers: func() []string {
 			addrs, _ := conf.Addrs(c.cfg.Conf().ControllerAddr) // Validated when it was set.
@@ -302,9 +303,6 @@ func (c *Controlled) ObserveGroup(g *election.Membership) {
 		c.cfg.Met(identity.Met(c.cfg.Conf().BrokerName, g.Group, slices.Sorted(maps.Values(g.Members))...))
 	}
 }
-
-// ObserveNewID implements election.Observer.
-func (c *Controlled) ObserveNewID() { c.joins.Send() }
 
 // findPort precedes each connection to another replica. A broker of another history may have taken its
 // address, and may be master in an epoch of the same number.

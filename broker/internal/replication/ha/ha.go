@@ -46,9 +46,6 @@ type Mode interface {
 	ReplicaID() int64
 	// GroupID returns the id of the history that the store holds or is joining, or identity.Unknown.
 	GroupID() uint64
-	// AwaitJoin waits until a store that was no replica of the group begins to join it, and reports whether that
-	// happened before ctx ended. It has one caller.
-	AwaitJoin(ctx context.Context) bool
 
 	// CheckSend returns the reason why a send could not be acknowledged soon, or nil.
 	CheckSend() error
@@ -97,6 +94,8 @@ type Config struct {
 	HasWaitingReaders func() bool
 	// Met records a broker or a group of another history. It does not block.
 	Met func(identity.Conflict)
+	// Joins is called before a new store becomes the replica with this id, perhaps repeatedly. It may block.
+	Joins func(id int64)
 	// Marks tie this broker to its store.
 	Marks *record.Marks
 	// SaveLost is that of replica.Config.

@@ -11,7 +11,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/ha/javasync"
 	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/internal/base/event"
-	"github.com/castor-mq/castor/internal/base/lifecycle"
 )
 
 // pollInterval is the pause between checks during the short waits of a role change.
@@ -43,11 +42,10 @@ type roles struct {
 	java        *javasync.Syncer
 	probation   probation
 	fixedGroup  fixedGroup
-	joins       lifecycle.Signal
 }
 
 func newRoles(cfg Config) *roles {
-	l := &roles{cfg: cfg, joins: lifecycle.NewSignal(), java: &javasync.Syncer{
+	l := &roles{cfg: cfg, java: &javasync.Syncer{
 		Store: cfg.Store, Client: cfg.Client, Clock: cfg.Clock, Log: cfg.Log, Controlled: !cfg.Conf().FixedRoles(),
 		DespiteLosses: cfg.Conf().TakeOverDespiteLosses,
 	}}
@@ -57,9 +55,6 @@ func newRoles(cfg Config) *roles {
 
 // Role implements Mode.
 func (l *roles) Role() *Role { return l.current.Load() }
-
-// AwaitJoin implements Mode.
-func (l *roles) AwaitJoin(ctx context.Context) bool { return l.joins.Wait(ctx) }
 
 // OnChange implements Mode.
 func (l *roles) OnChange(f func()) { l.subscribers = append(l.subscribers, f) }

@@ -53,9 +53,6 @@ func newSlave(cfg Config) (_ Mode, err error) {
 	node.HAAddr = s.findPort
 	node.OtherOrigin = func() bool { return s.mismatch.Load() != nil }
 	s.loadGroup()
-	if cfg.Store.Log.End() == 0 {
-		s.joins.Send()
-	}
 	s.node, err = replica.NewFixedSlave(node, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
 	if err != nil {
 		return nil, err
@@ -69,10 +66,14 @@ func (s *Slave) findPort(ctx context.Context, addr string) (port string, err err
 	if port == "" {
 		port, err = s.fetchHAAddr(ctx, addr)
 	}
-	if err == nil {
-		s.checkOrigin(ctx, addr)
+	if err != nil {
+		return "", err
 	}
-	return port, err
+	if s.cfg.Store.Log.End() == 0 {
+		s.cfg.Joins(s.cfg.Conf().BrokerId)
+	}
+	s.checkOrigin(ctx, addr)
+	return port, nil
 }
 
 // Start dispatches the whole local log.

@@ -65,6 +65,9 @@ type Config struct {
 	// Placement is registered again whenever it changes. It may be nil.
 	Placement func() Placement
 	Election  Election
+	// Joins, which may be nil, is told a new broker id before the store keeps it, and again if that has failed or a
+	// crash came between the two. It may block.
+	Joins func(id int64)
 	// Pod is the zero value outside Kubernetes.
 	Pod pod.Pod
 }

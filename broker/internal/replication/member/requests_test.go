@@ -129,6 +129,20 @@ func TestIdIsUsedOnlyOnceItIsOnDisk(t *testing.T) {
 	}
 }
 
+func TestJoinIsToldBeforeTheIDIsOnDisk(t *testing.T) {
+	s := newScripted(t)
+	s.answer(code.ControllerGetNextBrokerID, script{h: fields{"nextBrokerId": "4"}})
+	var told []int64
+	s.cfg.Joins = func(id int64) {
+		_, err := s.disk.ReadFile(path)
+		check.Equal(t, "a crash would find the id", err == nil, false)
+		told = append(told, id)
+	}
+	check.NoError(t, s.askID(t.Context()).err)
+	check.NoError(t, s.applyID(t.Context()).err)
+	check.Equal(t, "told", fmt.Sprint(told), "[4]")
+}
+
 func TestUnreadableIdentityEndsTheRun(t *testing.T) {
 	for _, file := range []string{path, path + "-temp", storePath} {
 		s := newScripted(t)

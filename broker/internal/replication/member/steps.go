@@ -145,12 +145,12 @@ func (m *Member) applyID(ctx context.Context) answer {
 	case a.code == code.ControllerBrokerIDInvalid:
 		a.err = m.files.withdraw()
 	case a.code == code.Success:
+		if m.cfg.Joins != nil {
+			m.cfg.Joins(m.applied.id)
+		}
 		if a.err = m.files.settle(m.applied); a.err == nil {
 			m.resign()
 			m.id.Store(m.applied.id)
-			if o, ok := m.replica.(election.Observer); ok {
-				o.ObserveNewID()
-			}
 			m.log.Info("broker id assigned", zap.Int64("id", m.applied.id), zap.String("file", m.files.path))
 		}
 	}
