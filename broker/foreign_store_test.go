@@ -277,14 +277,16 @@ func TestHistoryShowsTheJoinOfAReplicaThatStopsAtOnce(t *testing.T) {
 	})
 }
 
-func TestEmptySlaveWithoutAMasterJoinsNothing(t *testing.T) {
+func TestSlaveThatRestartsWithoutAMasterJoinsOnce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		master, slave := startFixedPair(t, "x")
-		master.stop()
+		slave.keys["haMasterAddress"] = master.ha.HAAddr() // It begins to join without an answer.
 		slave.keys["storePathRootDir"] = t.TempDir()
-		slave.restart()
-		time.Sleep(time.Second)
-		slave.restart()
+		master.stop()
+		for range 3 {
+			slave.restart()
+			time.Sleep(time.Second)
+		}
 		master.start()
 		slave.until("the copy", func() bool { return len(slave.all("T", 0)) == 1 })
 		time.Sleep(10 * time.Second)

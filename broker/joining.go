@@ -38,7 +38,7 @@ func (b *Broker) beginJoin(id int64) {
 		subjects := []string{adminext.BrokerSubject + b.conf.Load().BrokerName}
 		b.join.entries = []*history.Entry{{Event: event, Subjects: subjects}}
 		event.Action = adminext.Unconfirmed
-		b.join.intent = b.history.IntendHere(replicaJoin, []*history.Entry{{Event: event, Subjects: subjects}})
+		b.join.intent = b.history.IntendAgain(replicaJoin, []*history.Entry{{Event: event, Subjects: subjects}})
 		b.join.begun.Send()
 	})
 }

@@ -34,8 +34,19 @@ func Unconfirmed(base adminext.Event, subjects []Subject) []*Entry {
 // IntendHere precedes a change of this replica. If its disk takes no file, the change still goes ahead, because it may
 // be the remedy.
 func (sv *Service) IntendHere(caller string, entries []*Entry) *Intent {
+	return sv.intendInPlaceOf(nil, caller, entries)
+}
+
+// IntendAgain is IntendHere for a change that an earlier start may have begun. It replaces the records of that caller
+// which still wait for a master.
+func (sv *Service) IntendAgain(caller string, entries []*Entry) *Intent {
+	earlier := slices.DeleteFunc(sv.Spool.due(), func(w *waiting) bool { return w.Caller != caller })
+	return sv.intendInPlaceOf(earlier, caller, entries)
+}
+
+func (sv *Service) intendInPlaceOf(old []*waiting, caller string, entries []*Entry) *Intent {
 	in := &Intent{caller: caller, spooled: newWaiting(caller, entries, true)}
-	sv.spool(nil, in.spooled)
+	sv.spool(old, in.spooled)
 	return in
 }
 

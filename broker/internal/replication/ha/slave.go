@@ -27,6 +27,8 @@ const masterCheckInterval = 100 * time.Millisecond
 type Slave struct {
 	Standalone
 	node *replica.FixedSlave
+	// isNew is set if the log was empty at the start. It is also empty for a moment when a snapshot replaces it.
+	isNew bool
 
 	followed atomic.Bool // This log has agreed with a master's since the start.
 	gone     atomic.Bool // See MasterGone.
@@ -48,7 +50,7 @@ type Slave struct {
 }
 
 func newSlave(cfg Config) (_ Mode, err error) {
-	s := &Slave{Standalone: Standalone{newRoles(cfg)}}
+	s := &Slave{Standalone: Standalone{newRoles(cfg)}, isNew: cfg.Store.Log.End() == 0}
 	node := s.fixedNodeConfig()
 	node.HAAddr = s.findPort
 	node.OtherOrigin = func() bool { return s.mismatch.Load() != nil }
@@ -69,7 +71,7 @@ func (s *Slave) findPort(ctx context.Context, addr string) (port string, err err
 	if err != nil {
 		return "", err
 	}
-	if s.cfg.Store.Log.End() == 0 {
+	if s.isNew {
 		s.cfg.Joins(s.cfg.Conf().BrokerId)
 	}
 	s.checkOrigin(ctx, addr)
