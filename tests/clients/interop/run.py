@@ -38,11 +38,11 @@ from tests.lib.suites import LONG, exit_on_sigterm
 HERE = Path(__file__).resolve().parent
 SUITE_SECONDS = 600
 # With --jobs these start first, so that none of them is left to run alone at the end.
-SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "catalogue", "console", "masterslave", "cold",
-           "transactions"]
+SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "console", "masterslave", "cold", "transactions"]
 # The clients of these time out if they share the processors. ha and resets start all their cases at once.
 # In overload, Java 4 must log four refused bodies of 3 MB in the 2.2 s that are left of its timeout.
-ALONE = {"ha", "overload", "resets"}
+# In catalogue and programs, a cold JVM has 3 s for its first TLS handshake and request.
+ALONE = {"ha", "overload", "resets", "catalogue", "programs"}
 SUMMARY = re.compile(r"(\d+) passed, (\d+) failed$")
 
 running: set[subprocess.Popen[str]] = set()
