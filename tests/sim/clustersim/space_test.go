@@ -94,9 +94,23 @@ func (s *sim) checkRoomLocked(m *sent) {
 		start := f.replica.disk.start()
 		held = held || f.mayBeLost && f.replica == s.view.lastMaster && f.position-f.position%segmentSize == start
 	}
+	if full && s.sendsOutrunCopiesLocked() {
+		return
+	}
 	if !held && s.load.filled.Load() && !s.retention.spares && time.Now().After(s.bucket.drained) {
 		s.expectLocked(loadIsNotRefused, !full, "%s is refused %v", m.name, m.Request)
 	}
+}
+
+// sendsOutrunCopiesLocked reports whether the master is busy copying timers together with a full share of unread
+// messages. The reference allows sends only a sixth of the rate of such copies, and a crowded run sends a third.
+func (s *sim) sendsOutrunCopiesLocked() bool {
+	const busyRate = 3 * cruiseRate // Sends alone never make retention delete so much in a second.
+	if !s.retention.crowded || s.retention.timerPercent == 0 || s.view.lastMaster == nil {
+		return false
+	}
+	earlier := s.view.lastMaster.disk.start() - busyRate
+	return earlier >= 0 && !s.deletedBy(earlier, time.Now().Add(-time.Second))
 }
 
 // keepsLagging reports whether a lagging consumer at a position goes on waiting. On small disks it
