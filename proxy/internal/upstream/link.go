@@ -326,7 +326,7 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
-	conn, err := l.client.Conn(ctx, m.addr)
+	conn, err := l.dial(ctx, m)
 	if err != nil {
 		return nil, err
 	}
