@@ -110,7 +110,7 @@ func (s *sim) sendsOutrunCopiesLocked() bool {
 		return false
 	}
 	earlier := s.view.lastMaster.disk.start() - busyRate
-	return earlier >= 0 && !s.deletedBy(earlier, time.Now().Add(-time.Second))
+	return s.deletedBy(earlier, time.Now()) && !s.deletedBy(earlier, time.Now().Add(-time.Second))
 }
 
 // keepsLagging reports whether a lagging consumer at a position goes on waiting. On small disks it
