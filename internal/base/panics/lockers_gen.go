@@ -1024,6 +1024,9 @@ var lockers = map[string][]string{
 	"proxy/internal/upstream/cutoff.go": {
 		"listedBrokers",
 	},
+	"proxy/internal/upstream/dial.go": {
+		"connect",
+	},
 	"proxy/internal/upstream/group.go": {
 		"setElected", "setRegistered",
 	},
@@ -1035,6 +1038,9 @@ var lockers = map[string][]string{
 	},
 	"proxy/internal/upstream/silence.go": {
 		"Begin", "Begin.func", "End",
+	},
+	"proxy/internal/upstream/turns.go": {
+		"enter", "leave",
 	},
 	"remoting/client.go": {
 		"Close", "Conn", "established", "forget",

@@ -4,35 +4,58 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting"
 )
 
-// maxDials bounds the connections that clients' links are opening to one master. If thousands shared the processors,
-// as after a failover, each TLS handshake would time out and be repeated, and the proxy would serve nobody meanwhile.
-const maxDials = 64
+// dial is an attempt of a client's link to connect to a master. It goes on when the requests that wait for it give up,
+// so a client keeps its place among the master's turns, however short its timeout is.
+type dial struct {
+	master *master
+	done   chan struct{} // It is closed when conn or err is set.
+	conn   *remoting.Conn
+	err    error
+}
 
-// dial returns the link's connection to a master. The proxy's own links do not wait for their turn.
-func (l *Link) dial(ctx context.Context, m *master) (*remoting.Conn, error) {
+// isOver reports whether the dial has failed, or its connection has ended.
+func (d *dial) isOver() bool {
+	select {
+	case <-d.done:
+		return d.err != nil || !d.conn.Alive()
+	default:
+		return false
+	}
+}
+
+// connect returns the link's connection to a master. The proxy's own links do not wait for a turn.
+func (l *Link) connect(ctx context.Context, g *group, m *master) (*remoting.Conn, error) {
 	if !l.isOfOneClient {
 		return l.client.Conn(ctx, m.addr)
 	}
-	select {
-	case m.dials <- struct{}{}:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for a turn to connect to %s: %w", m.addr, ctx.Err())
+	l.mu.Lock()
+	d := l.dials[g.name]
+	if d == nil || d.master != m || d.isOver() {
+		d = &dial{master: m, done: make(chan struct{})}
+		l.dials[g.name] = d
+		go l.runDial(d, l.charged[g.name])
 	}
-	var conn *remoting.Conn
-	var err error
-	done := make(chan struct{})
-	go func() { // A dial goes on when its caller gives up, so it keeps the turn. Link.Close ends it.
-		conn, err = l.client.Conn(context.WithoutCancel(ctx), m.addr)
-		<-m.dials
-		close(done)
-	}()
+	l.mu.Unlock()
 	select {
-	case <-done:
-		return conn, err
+	case <-d.done:
+		return d.conn, d.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("connect to %s: %w", m.addr, ctx.Err())
 	}
+}
+
+// runDial ends early if the link is closed or the master is retired.
+func (l *Link) runDial(d *dial, owner limits.Owner) {
+	defer close(d.done)
+	ctx, cancel := context.WithCancel(l.ctx)
+	defer cancel()
+	defer context.AfterFunc(d.master.ctx, cancel)()
+	d.err = d.master.turns.do(ctx, owner, func() (err error) {
+		d.conn, err = l.client.Conn(ctx, d.master.addr)
+		return err
+	})
 }

@@ -2,6 +2,8 @@ package upstream_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"sync"
@@ -35,47 +37,108 @@ func (h *busyHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return h.Endpoint.Dial(ctx, addr)
 }
 
-func TestACrowdOfClientsGetsItsConnections(t *testing.T) {
-	const clients = 400
-	for name, patience := range map[string]time.Duration{"patient": time.Minute, "impatient": 50 * ms} {
-		t.Run(name, func(t *testing.T) {
-			fake.Run(t, nil, func(w *fake.World) {
-				host := &busyHost{Endpoint: w.Proxy}
-				certs := fake.TLSOn(w.Proxy, w.Config.TLS)
-				certs.UseNetwork(host)
-				cluster := upstream.New(upstream.Config{
-					NameServers: []string{w.Names.Addr}, ClusterName: w.Config.RocketMQClusterName,
-					Access: w.Guard.Access(), MaxFrame: w.Config.MaxFrame(), TLS: certs, Log: w.Logger,
-				})
-				w.Start(cluster.Run)
-				w.Pass(time.Second)
-				ask := func(link *upstream.Link, patience time.Duration) bool {
-					ctx, cancel := context.WithTimeout(w.Context(), patience)
-					defer cancel()
-					_, err := link.Do(ctx, "a", upstream.Request{Code: ping})
-					return err == nil
-				}
-				began := time.Now()
-				var served atomic.Int64
-				var crowd sync.WaitGroup
-				for range clients {
-					link := cluster.NewLink(remoting.Origin{Addr: netip.MustParseAddrPort(fake.ClientHost + ":7")}, nil)
-					w.Cleanup(link.Close)
-					crowd.Go(func() {
-						for time.Since(began) < 10*time.Second && w.Context().Err() == nil {
-							if ask(link, patience) {
-								served.Add(1)
-								return
-							}
-						}
-					})
-				}
-				w.Pass(200 * ms)
-				check.Equal(w, "the proxy's own request is served", ask(cluster.Shared, time.Second), true)
-				crowd.Wait()
-				check.Equal(w, "clients that were served", served.Load(), clients)
-				check.Equal(w, "dials that timed out", host.timeouts.Load(), 0)
-			})
+// crowd is a proxy on a busyHost, whose clients need four seconds for their dials.
+type crowd struct {
+	*fake.World
+	host    *busyHost
+	cluster *upstream.Cluster
+}
+
+const crowdSize = 400
+
+func runCrowd(t *testing.T, test func(crowd)) {
+	fake.Run(t, nil, func(w *fake.World) {
+		c := crowd{World: w, host: &busyHost{Endpoint: w.Proxy}}
+		certs := fake.TLSOn(w.Proxy, w.Config.TLS)
+		certs.UseNetwork(c.host)
+		c.cluster = upstream.New(upstream.Config{
+			NameServers: []string{w.Names.Addr}, ClusterName: w.Config.RocketMQClusterName,
+			Access: w.Guard.Access(), MaxFrame: w.Config.MaxFrame(), TLS: certs, Log: w.Logger,
 		})
+		w.Start(c.cluster.Run)
+		w.Pass(time.Second)
+		test(c)
+	})
+}
+
+// client is a session of the proxy. Its host is its owner.
+type client struct {
+	link   *upstream.Link
+	caller *upstream.Caller
+}
+
+func (c crowd) newClient(host string) client {
+	caller := &upstream.Caller{Addr: netip.MustParseAddrPort(host + ":7")}
+	link := c.cluster.NewLink(remoting.Origin{Addr: caller.Addr}, nil)
+	c.Cleanup(link.Close)
+	return client{link, caller}
+}
+
+func (c client) ask(patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	_, err := c.link.Do(ctx, "a", upstream.Request{Caller: c.caller, Code: ping})
+	return err
+}
+
+// arrive has each client of the crowd begin a request, and returns them when their dials are under way.
+func (c crowd) arrive(hostOf func(i int) string) (clients []client) {
+	for i := range crowdSize {
+		clients = append(clients, c.newClient(hostOf(i)))
 	}
+	var asked sync.WaitGroup
+	for _, client := range clients {
+		asked.Go(func() { _ = client.ask(5 * ms) })
+	}
+	asked.Wait()
+	return clients
+}
+
+func oneHost(int) string     { return fake.ClientHost }
+func manyHosts(i int) string { return fmt.Sprintf("10.0.%d.%d", i/200, i%200+1) }
+
+func TestACrowdOfClientsGetsItsConnections(t *testing.T) {
+	runCrowd(t, func(c crowd) {
+		clients := c.arrive(manyHosts)
+		check.NoError(c, client{link: c.cluster.Shared}.ask(time.Second))
+		c.Pass(5 * time.Second)
+		check.Equal(c, "dials that timed out", c.host.timeouts.Load(), 0)
+		c.arrive(manyHosts) // The connections are open, so they need no further turn.
+		for _, client := range clients {
+			check.NoError(c, client.ask(5*ms))
+		}
+	})
+}
+
+func TestAClientDoesNotWaitForTheCrowdOfAnotherOwner(t *testing.T) {
+	runCrowd(t, func(c crowd) {
+		c.arrive(oneHost)
+		check.NoError(c, c.newClient("10.1.0.1").ask(2*time.Second))
+	})
+}
+
+func TestTheRequestsOfAClientShareOneTurn(t *testing.T) {
+	runCrowd(t, func(c crowd) {
+		check.NoError(c, client{link: c.cluster.Shared}.ask(time.Second)) // The proxy opens its own connection.
+		busy := c.newClient(fake.ClientHost)
+		var asked sync.WaitGroup
+		for range crowdSize {
+			asked.Go(func() { _ = busy.ask(time.Second) })
+		}
+		c.Pass(ms / 2)
+		asked.Go(func() { _ = c.newClient(fake.ClientHost).ask(time.Second) })
+		c.Pass(ms / 4)
+		dials := c.host.dials.Load()
+		asked.Wait()
+		check.Equal(c, "dials", dials, 2)
+	})
+}
+
+func TestAClosedLinkGivesUpItsTurn(t *testing.T) {
+	runCrowd(t, func(c crowd) {
+		c.arrive(oneHost)
+		last := c.newClient(fake.ClientHost)
+		time.AfterFunc(ms, last.link.Close)
+		c.Takes(ms, func() { check.Equal(c, "closed", errors.Is(last.ask(time.Minute), upstream.ErrLinkClosed), true) })
+	})
 }

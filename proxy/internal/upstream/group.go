@@ -42,7 +42,7 @@ const (
 type master struct {
 	addr     string
 	replaced chan struct{}
-	dials    chan struct{} // It has an element for each running dial of a client's link.
+	turns    *turns
 	// ctx ends retireDelay after the replacement, which closes the connections to this master.
 	ctx      context.Context
 	retire   context.CancelFunc
@@ -116,7 +116,7 @@ func (g *group) setMasterLocked(addr, source string) {
 	if old != nil && old.addr == addr {
 		return
 	}
-	next := &master{addr: addr, replaced: make(chan struct{}), dials: make(chan struct{}, maxDials)}
+	next := &master{addr: addr, replaced: make(chan struct{}), turns: newTurns()}
 	next.ctx, next.retire = context.WithCancel(g.ctx)
 	g.master.Store(next)
 	if old != nil {

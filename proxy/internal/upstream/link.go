@@ -45,11 +45,14 @@ type Link struct {
 	cluster *Cluster
 	client  *remoting.Client
 	closed  atomic.Bool
+	ctx     context.Context // It ends with Close.
+	cancel  context.CancelFunc
 	// isOfOneClient is set if the connections are charged to a client. See Reserve.
 	isOfOneClient bool
 
 	mu        sync.Mutex
 	attached  map[string]*attachment  // By broker name.
+	dials     map[string]*dial        // The latest one, by broker name.
 	charged   map[string]limits.Owner // By broker name. It is empty once Close has returned.
 	rejoining map[string]bool
 	heartbeat *Request
@@ -79,7 +82,9 @@ func (c *Cluster) NewLink(origin remoting.Origin, onEvent EventFunc) *Link {
 	l := &Link{
 		cluster: c, isOfOneClient: origin.Addr.IsValid(),
 		attached: map[string]*attachment{}, charged: map[string]limits.Owner{}, rejoining: map[string]bool{},
+		dials: map[string]*dial{},
 	}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.client = c.cfg.TLS.NewClient(linkHandler{l, onEvent})
 	l.client.Represent(origin)
 	l.client.LimitFrames(c.maxFrameOf)
@@ -89,6 +94,7 @@ func (c *Cluster) NewLink(origin remoting.Origin, onEvent EventFunc) *Link {
 // Close ends the connections, which removes the client from its groups.
 func (l *Link) Close() {
 	l.closed.Store(true)
+	l.cancel()
 	l.client.Close()
 	l.releaseCharges()
 }
@@ -326,7 +332,7 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
-	conn, err := l.dial(ctx, m)
+	conn, err := l.connect(ctx, g, m)
 	if err != nil {
 		return nil, err
 	}
