@@ -10,7 +10,9 @@ import (
 
 // maxDials bounds the connections that clients' links are opening to one master. If thousands shared the processors,
 // as after a failover, each TLS handshake would time out and be repeated, and the proxy would serve nobody meanwhile.
-const maxDials = 64
+// So few finish in time on a fraction of a processor, and still keep a whole one busy across a round trip of some
+// milliseconds.
+const maxDials = 16
 
 // turns lets maxDials dials run at once. Only as many of one owner compete for that, so another owner does not wait
 // behind the rest of its crowd.
