@@ -15,7 +15,7 @@ func (l *Link) Reserve(caller *Caller, brokers ...string) error {
 	owner := caller.owner()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed.Load() {
+	if l.isClosed() {
 		return ErrLinkClosed
 	}
 	var added []string

@@ -44,7 +44,6 @@ type EventFunc func(broker string, r *remoting.Request)
 type Link struct {
 	cluster *Cluster
 	client  *remoting.Client
-	closed  atomic.Bool
 	ctx     context.Context // It ends with Close.
 	cancel  context.CancelFunc
 	// isOfOneClient is set if the connections are charged to a client. See Reserve.
@@ -93,11 +92,12 @@ func (c *Cluster) NewLink(origin remoting.Origin, onEvent EventFunc) *Link {
 
 // Close ends the connections, which removes the client from its groups.
 func (l *Link) Close() {
-	l.closed.Store(true)
 	l.cancel()
 	l.client.Close()
 	l.releaseCharges()
 }
+
+func (l *Link) isClosed() bool { return l.ctx.Err() != nil }
 
 // Broadcast sends a request to the given brokers and to all that the link has used. It returns at
 // the first success, and the other requests continue for up to timeout.
@@ -180,7 +180,7 @@ func (l *Link) repeat(ctx context.Context, broker string, req *Request) (*remoti
 				return reply, nil
 			}
 			err = reply.Err()
-		case l.closed.Load(), g.ctx.Err() != nil, errors.Is(err, ErrLinkClosed):
+		case l.isClosed(), g.ctx.Err() != nil, errors.Is(err, ErrLinkClosed):
 			return nil, ErrLinkClosed
 		case hasNotLeft(err), errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
@@ -391,7 +391,7 @@ func (l *Link) rejoinAfterLoss(a *attachment) {
 	defer cancel()
 	closed := time.Now()
 	a.group.probe(a.master)
-	for ctx.Err() == nil && !l.closed.Load() {
+	for ctx.Err() == nil && !l.isClosed() {
 		hasFailed := a.master.silent.Load() || a.master.hasFailedWithin(time.Since(closed))
 		if hasFailed || a.master != a.group.master.Load() {
 			l.startRejoin(a.group)
@@ -404,7 +404,7 @@ func (l *Link) rejoinAfterLoss(a *attachment) {
 func (l *Link) startRejoin(g *group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.heartbeat != nil && !l.closed.Load() && !l.rejoining[g.name] {
+	if l.heartbeat != nil && !l.isClosed() && !l.rejoining[g.name] {
 		l.rejoining[g.name] = true
 		l.cluster.Go("rejoin", func(context.Context) { l.rejoin(g) })
 	}
@@ -419,7 +419,7 @@ func (l *Link) rejoin(g *group) {
 		l.mu.Lock()
 		a := l.attached[g.name]
 		connected := a != nil && a.conn.Alive()
-		if ctx.Err() != nil || l.closed.Load() || l.heartbeat == nil || connected {
+		if ctx.Err() != nil || l.isClosed() || l.heartbeat == nil || connected {
 			delete(l.rejoining, g.name)
 			l.mu.Unlock()
 			return

@@ -5,19 +5,20 @@ import (
 	"fmt"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/castor-mq/castor/internal/base/limits"
 )
 
-// maxDials bounds the connections that clients' links are opening to one master. If thousands shared the processors,
-// as after a failover, each TLS handshake would time out and be repeated, and the proxy would serve nobody meanwhile.
-// So few finish in time on a fraction of a processor, and still keep a whole one busy across a round trip of some
-// milliseconds.
+// maxDials bounds the connections that clients' links are opening to one master. If thousands of TLS handshakes shared
+// the processors, as after a failover, each would time out and be repeated, and the proxy would serve no client
+// meanwhile. This many handshakes still keep a processor busy across a round trip of some milliseconds.
 const maxDials = 16
 
-// turns lets maxDials dials run at once. Only as many of one owner compete for that, so another owner does not wait
-// behind the rest of its crowd.
+// turns lets maxDials dials run at once. Only as many dials of one owner compete for that, so another owner does not
+// wait behind the rest of its crowd.
 type turns struct {
-	running places
+	running *semaphore.Weighted
 
 	mu sync.Mutex
 	// Invariant: each of these has a dial that runs or waits.
@@ -25,19 +26,19 @@ type turns struct {
 }
 
 type ownerTurns struct {
-	competing places
+	competing *semaphore.Weighted
 	dials     int // It is guarded by turns.mu.
 }
 
 func newTurns() *turns {
-	return &turns{running: make(places, maxDials), owners: map[limits.Owner]*ownerTurns{}}
+	return &turns{running: semaphore.NewWeighted(maxDials), owners: map[limits.Owner]*ownerTurns{}}
 }
 
 // do calls open in its turn, unless ctx ends before.
 func (t *turns) do(ctx context.Context, owner limits.Owner, open func() error) error {
 	own := t.enter(owner)
 	defer t.leave(owner)
-	return own.competing.hold(ctx, func() error { return t.running.hold(ctx, open) })
+	return hold(ctx, own.competing, func() error { return hold(ctx, t.running, open) })
 }
 
 func (t *turns) enter(owner limits.Owner) *ownerTurns {
@@ -45,7 +46,7 @@ func (t *turns) enter(owner limits.Owner) *ownerTurns {
 	defer t.mu.Unlock()
 	own := t.owners[owner]
 	if own == nil {
-		own = &ownerTurns{competing: make(places, maxDials)}
+		own = &ownerTurns{competing: semaphore.NewWeighted(maxDials)}
 		t.owners[owner] = own
 	}
 	own.dials++
@@ -62,16 +63,11 @@ func (t *turns) leave(owner limits.Owner) {
 	}
 }
 
-// places has an element for each place that is held. Waiters get one in the order of their arrival.
-type places chan struct{}
-
-// hold calls f while it holds a place.
-func (p places) hold(ctx context.Context, f func() error) error {
-	select {
-	case p <- struct{}{}:
-		defer func() { <-p }()
-		return f()
-	case <-ctx.Done():
-		return fmt.Errorf("wait for a turn to connect: %w", ctx.Err())
+// hold calls f while it holds a place. Waiters get one in the order of their arrival.
+func hold(ctx context.Context, places *semaphore.Weighted, f func() error) error {
+	if err := places.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("wait for a turn to connect: %w", err)
 	}
+	defer places.Release(1)
+	return f()
 }
