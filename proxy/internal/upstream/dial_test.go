@@ -17,6 +17,7 @@ import (
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // busyHost is a host whose dials share one processor. Each needs 10 ms of it.
@@ -140,5 +141,16 @@ func TestAClosedLinkGivesUpItsTurn(t *testing.T) {
 		last := c.newClient(fake.ClientHost)
 		time.AfterFunc(ms, last.link.Close)
 		c.Takes(ms, func() { check.Equal(c, "closed", errors.Is(last.ask(time.Minute), upstream.ErrLinkClosed), true) })
+	})
+}
+
+func TestAClientThatHasGivenUpIsRegisteredWhenItsTurnComes(t *testing.T) {
+	runCrowd(t, func(c crowd) {
+		c.arrive(oneHost)
+		last := c.newClient(fake.ClientHost)
+		last.link.SetHeartbeat(&upstream.Request{Caller: last.caller, Code: code.HeartBeat})
+		check.Equal(c, "timed out", errors.Is(last.ask(5*ms), context.DeadlineExceeded), true)
+		c.Pass(5 * time.Second)
+		c.A.One(code.HeartBeat)
 	})
 }

@@ -328,22 +328,16 @@ func (l *Link) current(broker string) *remoting.Conn {
 	return a.conn
 }
 
-func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(m.ctx, cancel)()
-	conn, err := l.connect(ctx, g, m)
-	if err != nil {
-		return nil, err
-	}
+// adopt gives a new connection its attachment, and begins it with the link's heartbeat.
+func (l *Link) adopt(ctx context.Context, g *group, m *master, conn *remoting.Conn) error {
 	isCastor, err := adaptTo(ctx, conn)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if conn.Data.Load() != nil {
-		return conn, nil
+		return nil
 	}
 	a := &attachment{
 		group: g, master: m, conn: conn, isCastor: isCastor, stop: context.AfterFunc(m.ctx, conn.Close),
@@ -352,13 +346,13 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	conn.Data.Store(a)
 	if !conn.Alive() { // Closed may have run before the attachment was stored.
 		a.stop()
-		return nil, remoting.ErrClosed
+		return remoting.ErrClosed
 	}
 	if m == g.master.Load() {
 		l.attached[g.name] = a
 	}
 	l.greetLocked(a)
-	return conn, nil
+	return nil
 }
 
 // adaptTo finds out whether the broker on a new connection is Castor's, by whether it observes deadlines.
