@@ -1025,7 +1025,7 @@ var lockers = map[string][]string{
 		"listedBrokers",
 	},
 	"proxy/internal/upstream/dial.go": {
-		"connect",
+		"attach",
 	},
 	"proxy/internal/upstream/group.go": {
 		"setElected", "setRegistered",
@@ -1034,7 +1034,7 @@ var lockers = map[string][]string{
 		"SetHeartbeat", "currentHeartbeat",
 	},
 	"proxy/internal/upstream/link.go": {
-		"Broadcast", "attach", "current", "rejoin", "startRejoin",
+		"Broadcast", "adopt", "current", "rejoin", "startRejoin",
 	},
 	"proxy/internal/upstream/silence.go": {
 		"Begin", "Begin.func", "End",
