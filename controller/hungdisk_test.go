@@ -91,9 +91,11 @@ func (f *fixture) hangLog() {
 
 // meetSickMaster shows a group with a sick master to this controller alone, and returns when its relief has begun.
 func (f *fixture) meetSickMaster(state *State) {
-	f.node.mu.Lock()
-	f.node.state.groups = state.groups
-	f.node.mu.Unlock()
+	f.node.post(func() { // The node's loop reads the state without the lock.
+		f.node.mu.Lock()
+		defer f.node.mu.Unlock()
+		f.node.state.groups = state.groups
+	})
 	check.Eventually(f.t, "the relief begins", func() bool {
 		for id := int64(1); id <= 3; id++ {
 			f.observe(&Heartbeat{Broker: Broker{testGroup, id}, Vitals: &Vitals{Epoch: 1, Sick: id == 1}, Link: id})
