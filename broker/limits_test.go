@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -82,7 +83,11 @@ var limitCases = map[limits.Name]limitCase{
 				}()
 			}
 			beat := &body.HeartbeatData{ClientID: "a"}
-			for i := range 300 {
+			groups := 300
+			if race.Enabled { // The others' requests would otherwise wait ten times as long, and time out.
+				groups = 30
+			}
+			for i := range groups {
 				beat.ConsumerDataSet = append(beat.ConsumerDataSet,
 					body.ConsumerData{GroupName: fmt.Sprint("a-", n, "-", i)})
 			}
@@ -202,38 +207,42 @@ func TestOneUserCannotUseUpALimit(t *testing.T) {
 				}, name), true)
 			continue
 		}
-		t.Run(string(name), func(t *testing.T) {
-			test := func(t *testing.T) {
-				s, keys := startLimited(t, c)
-				n := 0
-				for n < 5000 && c.use(s, s.a, "a", n) {
-					n++
-				}
-				if n < 10 || s.refusals.Count(name) == 0 {
-					t.Fatalf("a was refused after %d uses, with %d counted refusals", n, s.refusals.Count(name))
-				}
-				s.until("the refusal is logged",
-					func() bool { return s.logs.FilterField(zap.String("limit", string(name))).Len() > 0 })
-
-				s.want("b gets a part", c.use(s, s.b, "b", 0), true)
-				b := s.login("b")
-				b.send("b-t", 0, "second")
-				_, got := b.pull("b-g", "b-t", 0, 0)
-				s.want("b's last message", bodies(got)[len(got)-1], "second")
-				replica := startBroker(t, keys)
-				s.until("a replica joins", func() bool { return len(s.ha.Status().Role.SyncStateSet) == 2 })
-				replica.login("root").ok(code.AuthUpdateUser, rawHeader{"username": "a"},
-					body.UserInfo{UserStatus: "disable"})
-				s.login("a").cannotSend("a-t", "disabled")
-			}
-			if name != limits.Lanes {
-				inVirtualTime(t, test)
-				return
-			}
-			t.Parallel() // A lane fills only if its work takes time.
-			test(t)
-		})
+		if name != limits.Lanes {
+			t.Run(string(name), func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) { checkThatOthersAreServed(t, name, c) })
+			})
+		}
 	}
+}
+
+// A lane fills only if its work takes real time, so the tests in virtual time must not run beside this one.
+func TestOneUserCannotUseUpALane(t *testing.T) {
+	checkThatOthersAreServed(t, limits.Lanes, limitCases[limits.Lanes])
+}
+
+// checkThatOthersAreServed lets the user a use up its share of a limit. Then b, a new replica and root need the broker.
+func checkThatOthersAreServed(t *testing.T, name limits.Name, c limitCase) {
+	s, keys := startLimited(t, c)
+	n := 0
+	for n < 5000 && c.use(s, s.a, "a", n) {
+		n++
+	}
+	if n < 10 || s.refusals.Count(name) == 0 {
+		t.Fatalf("a was refused after %d uses, with %d counted refusals", n, s.refusals.Count(name))
+	}
+	s.until("the refusal is logged",
+		func() bool { return s.logs.FilterField(zap.String("limit", string(name))).Len() > 0 })
+
+	s.want("b gets a part", c.use(s, s.b, "b", 0), true)
+	b := s.login("b")
+	b.send("b-t", 0, "second")
+	got := b.records(b.ok(code.PullMessage, pullRequest("b-g", "b-t", 0, 0), nil).Body)
+	s.want("b's last message", bodies(got)[len(got)-1], "second")
+	replica := startBroker(t, keys)
+	s.until("a replica joins", func() bool { return len(s.ha.Status().Role.SyncStateSet) == 2 })
+	replica.login("root").ok(code.AuthUpdateUser, rawHeader{"username": "a"},
+		body.UserInfo{UserStatus: "disable"})
+	s.login("a").cannotSend("a-t", "disabled")
 }
 
 func TestSilentConnectionsLockNobodyOut(t *testing.T) {
