@@ -37,6 +37,8 @@ var build = sync.OnceValues(func() (string, error) {
 	}
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", "out/test/castor", "./cmd/castor")
 	cmd.Dir = filepath.Dir(string(module))
+	// A release has no cgo, with which the stack of each thread would take 8 MiB of a test's ulimit -d.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build castor: %w: %s", err, out)
 	}

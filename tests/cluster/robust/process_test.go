@@ -59,8 +59,10 @@ func (p *process) start() *process {
 func (p *process) stop(s syscall.Signal) {
 	p.T.Helper()
 	p.server.End(s)
-	if regexp.MustCompile("panic|SIGBUS|fatal error").MatchString(p.server.Log()) {
-		p.T.Error("the broker panicked")
+	// The end of the log, which a failed test prints, has only the last of the goroutines.
+	crash := regexp.MustCompile(`(panic|SIGBUS|fatal error)(.*\n){0,60}`).FindString(p.server.Log())
+	if crash != "" {
+		p.T.Errorf("the broker panicked:\n%s", crash)
 	}
 }
 
