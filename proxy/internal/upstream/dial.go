@@ -56,7 +56,8 @@ func (l *Link) runDial(d *dial) {
 	defer cancel()
 	defer context.AfterFunc(d.master.ctx, cancel)()
 	broken := panics.Contain(l.cluster.cfg.Log, func() {
-		if d.conn, d.err = l.connect(ctx, d); d.err == nil {
+		d.conn, d.err = l.connect(ctx, d)
+		if d.err == nil {
 			d.err = l.adopt(ctx, d.group, d.master, d.conn)
 		}
 	})
