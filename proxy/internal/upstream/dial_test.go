@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
@@ -152,5 +153,34 @@ func TestAClientThatHasGivenUpIsRegisteredWhenItsTurnComes(t *testing.T) {
 		check.Equal(c, "timed out", errors.Is(last.ask(5*ms), context.DeadlineExceeded), true)
 		c.Pass(5 * time.Second)
 		c.A.One(code.HeartBeat)
+	})
+}
+
+func TestAConnectionThatNeverAnswersIsReplaced(t *testing.T) {
+	fake.Run(t, nil, func(w *fake.World) {
+		const addr = fake.ClientHost + ":10911"
+		port := check.Must(w.Client.Listen(addr))
+		w.Cleanup(func() { _ = port.Close() })
+		var ignoresNext, hasEnded atomic.Bool
+		serve := func(conn net.Conn) {
+			if ignoresNext.Swap(false) {
+				_, _ = io.Copy(io.Discard, conn)
+				hasEnded.Store(true)
+			}
+			answerAll(conn, "")
+		}
+		go func() {
+			for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
+				go serve(conn)
+			}
+		}()
+		w.SetBroker("mute", addr)
+		w.Pass(time.Minute)
+		check.NoError(w, do(w, newLink(w, nil), "mute")) // The proxy opens its own connections.
+		w.Pass(time.Minute)
+		ignoresNext.Store(true)
+		_, err := newLink(w, nil).Do(w.Within(time.Minute), "mute", upstream.Request{Code: ping})
+		check.NoError(w, err)
+		check.Equal(w, "the first connection has ended", hasEnded.Load(), true)
 	})
 }

@@ -27,7 +27,8 @@ const (
 	// maxRefusals bounds the SERVICE_NOT_AVAILABLE replies to a request, to about 0.6 s of pauses.
 	// A former master gives that reply briefly, and a master with a full disk keeps giving it.
 	maxRefusals = 8
-	// rejoinTimeout bounds the attempts to register again after a connection has ended.
+	// rejoinTimeout bounds the attempts to register again after a connection has ended, and the wait for each
+	// answer with which a new one begins.
 	rejoinTimeout = 30 * time.Second
 )
 
@@ -328,10 +329,14 @@ func (l *Link) current(broker string) *remoting.Conn {
 	return a.conn
 }
 
-// adopt gives a new connection its attachment, and begins it with the link's heartbeat.
+// adopt gives a new connection its attachment, and begins it with the link's heartbeat. If that fails, it closes
+// the connection, which nothing else would do.
 func (l *Link) adopt(ctx context.Context, g *group, m *master, conn *remoting.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
+	defer cancel()
 	isCastor, err := adaptTo(ctx, conn)
-	if err != nil {
+	if err != nil && conn.Data.Load() == nil { // An earlier dial may have attached it.
+		conn.Close()
 		return err
 	}
 	l.mu.Lock()
@@ -361,7 +366,7 @@ func (l *Link) adopt(ctx context.Context, g *group, m *master, conn *remoting.Co
 // for null, which breaks the signature, and they do not know the codes of POP by their lower 16 bits. They
 // also get no forwardedHeader, whose fields they would take for a part of the signature.
 //
-// The replica behind a port keeper would refuse the requests, and drop the one-way ones. Its connection is closed, so
+// The replica behind a port keeper would refuse the requests, and drop the one-way ones. Its connection is refused, so
 // that they wait for the next master, as at a closed port.
 func adaptTo(ctx context.Context, conn *remoting.Conn) (isCastor bool, _ error) {
 	peer, err := conn.DescribePeer(ctx)
@@ -369,7 +374,6 @@ func adaptTo(ctx context.Context, conn *remoting.Conn) (isCastor bool, _ error) 
 	case err != nil:
 		return false, err
 	case peer.IsRelayed:
-		conn.Close()
 		return false, remoting.ErrRelayed
 	case conn.IsMember(), peer.ObservesDeadlines:
 		return true, nil
