@@ -3,6 +3,8 @@ package clustersim
 import (
 	"slices"
 	"time"
+
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 )
 
 // Each of these scripts reaches a check or an exemption that rests on an event of the brokers' logs.
@@ -67,6 +69,7 @@ func (s *sim) copyStoreWithoutObject() {
 	b := s.followers()[0]
 	s.awaitFilled()
 	s.awaitRetention(b)
+	s.failBucket(objstoretest.Put, 3*time.Second, false) // The master may else mend the object before b is back.
 	s.locked(func() {
 		keys := s.bucket.Keys()
 		s.loseObjectsLocked(keys[len(keys)-4 : len(keys)-3])
