@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -277,10 +278,26 @@ func (m *member) overwrite(at int64, b []byte) {
 	check.NoError(m.f.t, file.Close())
 }
 
+// sendsToEnded reports whether m still keeps a part of its log for a member that has ended.
+func (m *member) sendsToEnded() bool {
+	m.node.mu.Lock()
+	defer m.node.mu.Unlock()
+	for s := range m.node.holders {
+		if s.needs.Load() == math.MaxInt64 { // Its id may not be set yet.
+			continue
+		}
+		if r := m.f.members[s.id]; r != nil && r.stop == nil {
+			return true
+		}
+	}
+	return false
+}
+
 // expire deletes all segments that it may.
 func (m *member) expire() {
 	m.f.t.Helper()
 	m.f.await("the log is dispatched", func() bool { return m.store.Dispatched() == m.store.Log.End() })
+	m.f.await("the connections of ended members are closed", func() bool { return !m.sendsToEnded() })
 	time.Sleep(2 * time.Millisecond) // all is older than now
 	before := m.store.Log.Min()
 	check.NoError(m.f.t, m.store.Clean(true))
