@@ -218,6 +218,12 @@ final class Kit implements AutoCloseable {
         return env.reader.maxOffset(queue(topic, queueId));
     }
 
+    /** The number of dead letters of a group that reads a topic. */
+    long deadLetters(String group, String topic) throws Exception {
+        max(topic, 0); // The reader learns the broker's address from a route, which dead letters may not have yet.
+        return max("%DLQ%" + group, 0);
+    }
+
     /** The number of messages that a topic of so many queues has taken. */
     long total(String topic, int queues) throws Exception {
         long total = 0;

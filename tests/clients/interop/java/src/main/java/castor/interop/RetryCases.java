@@ -89,7 +89,7 @@ final class RetryCases {
             Check.between(DelayCases.delayMs(level) - 50, DelayCases.delayMs(level) + 950, gap,
                 "ms before the retry at level " + level);
         }
-        Check.that(kit.max("%DLQ%" + group, 0) == 0, "no dead letter");
+        Check.that(kit.deadLetters(group, topic) == 0, "no dead letter");
     }
 
     private static void deadAtOnce(Kit kit) throws Exception {
@@ -165,7 +165,7 @@ final class RetryCases {
         inbox.awaitCount(Check.SOON, 1);
         kit.awaitCommitted(group, topic, 1);
         Check.holds(Duration.ofSeconds(3), "no retry", () -> inbox.size() == 1);
-        Check.equal(0L, kit.max("%DLQ%" + group, 0), "dead letters");
+        Check.equal(0L, kit.deadLetters(group, topic), "dead letters");
     }
 
     /** After a group got more retry queues, every retry still arrives. */
