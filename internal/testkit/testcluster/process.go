@@ -29,21 +29,25 @@ func Binary(t testing.TB) string {
 	return path
 }
 
-// build keeps the binary in the tree, so that it is linked again only after a change.
-var build = sync.OnceValues(func() (string, error) {
+var build = sync.OnceValues(func() (string, error) { return Build("out/test/castor") })
+
+// Build builds castor with further flags of go build, and returns its path. output is relative to the module. The
+// binary stays there, so that it is linked again only after a change.
+func Build(output string, flags ...string) (string, error) {
 	module, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return "", fmt.Errorf("find the module: %w", err)
 	}
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", "out/test/castor", "./cmd/castor")
+	args := slices.Concat([]string{"build", "-buildvcs=false", "-o", output}, flags, []string{"./cmd/castor"})
+	cmd := exec.Command("go", args...)
 	cmd.Dir = filepath.Dir(string(module))
 	// A release has no cgo, with which the stack of each thread would take 8 MiB of a test's ulimit -d.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build castor: %w: %s", err, out)
 	}
-	return filepath.Join(cmd.Dir, "out/test/castor"), nil
-})
+	return filepath.Join(cmd.Dir, output), nil
+}
 
 // anyDiskKeys keep the use of the real disk from deleting or refusing messages.
 var anyDiskKeys = Keys{

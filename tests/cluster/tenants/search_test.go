@@ -3,7 +3,6 @@ package tenants
 import (
 	"flag"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
 
 var (
@@ -86,13 +86,8 @@ func binaryToSearch(t *testing.T) string {
 	if *castorFlag != "" {
 		return check.Must(filepath.Abs(*castorFlag))
 	}
-	// The binary stays in the tree, so that it is linked again only after a change.
-	path := check.Must(filepath.Abs(filepath.Join(repository, "out/test/checked/castor")))
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-tags", "invariants", "-o", path,
-		repository+"/cmd/castor")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build castor: %v: %s", err, out)
-	}
+	path, err := testcluster.Build("out/test/checked/castor", "-tags", "invariants")
+	check.NoError(t, err)
 	return path
 }
 
