@@ -22,18 +22,24 @@ import (
 // success, whose remark is the encoding of that request and whose body is its body. Its log
 // holds one record.
 func addApacheBroker(w *fake.World, record string) {
+	addr := listen(w, func(conn net.Conn) { answerAll(conn, record) })
+	w.SetUsers("inner", "local All Topic:t@"+fake.ClientHost+" Group:g")
+	w.Pass(time.Second)
+	w.SetBroker("java", addr)
+	w.Pass(time.Minute)
+}
+
+// listen serves each connection to a broker's port in a goroutine of its own, and returns the address.
+func listen(w *fake.World, serve func(net.Conn)) string {
 	const addr = fake.ClientHost + ":10911"
 	port := check.Must(w.Client.Listen(addr))
 	w.Cleanup(func() { _ = port.Close() })
 	go func() {
 		for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
-			go answerAll(conn, record)
+			go serve(conn)
 		}
 	}()
-	w.SetUsers("inner", "local All Topic:t@"+fake.ClientHost+" Group:g")
-	w.Pass(time.Second)
-	w.SetBroker("java", addr)
-	w.Pass(time.Minute)
+	return addr
 }
 
 func answerAll(conn net.Conn, record string) {

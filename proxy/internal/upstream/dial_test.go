@@ -158,22 +158,14 @@ func TestAClientThatHasGivenUpIsRegisteredWhenItsTurnComes(t *testing.T) {
 
 func TestAConnectionThatNeverAnswersIsReplaced(t *testing.T) {
 	fake.Run(t, nil, func(w *fake.World) {
-		const addr = fake.ClientHost + ":10911"
-		port := check.Must(w.Client.Listen(addr))
-		w.Cleanup(func() { _ = port.Close() })
 		var ignoresNext, hasEnded atomic.Bool
-		serve := func(conn net.Conn) {
+		addr := listen(w, func(conn net.Conn) {
 			if ignoresNext.Swap(false) {
 				_, _ = io.Copy(io.Discard, conn)
 				hasEnded.Store(true)
 			}
 			answerAll(conn, "")
-		}
-		go func() {
-			for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
-				go serve(conn)
-			}
-		}()
+		})
 		w.SetBroker("mute", addr)
 		w.Pass(time.Minute)
 		check.NoError(w, do(w, newLink(w, nil), "mute")) // The proxy opens its own connections.

@@ -366,7 +366,7 @@ func (l *Link) adopt(ctx context.Context, g *group, m *master, conn *remoting.Co
 // for null, which breaks the signature, and they do not know the codes of POP by their lower 16 bits. They
 // also get no forwardedHeader, whose fields they would take for a part of the signature.
 //
-// The replica behind a port keeper would refuse the requests, and drop the one-way ones. Its connection is refused, so
+// The replica behind a port keeper would refuse the requests, and drop the one-way ones. Its connection is not used, so
 // that they wait for the next master, as at a closed port.
 func adaptTo(ctx context.Context, conn *remoting.Conn) (isCastor bool, _ error) {
 	peer, err := conn.DescribePeer(ctx)
