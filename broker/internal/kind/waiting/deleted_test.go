@@ -116,4 +116,20 @@ func TestCopiesBeforeAGapCountWhileTheyAreOwed(t *testing.T) {
 	}
 }
 
+func TestCopiesCountForTheSizeOfAQueueUntilTheyAreDeleted(t *testing.T) {
+	k := startKeeper(t)
+	k.kept = waiting.Range{To: 4}
+	q := k.Store.Queues.Get("T", 0)
+	k.Cool()
+	k.vacate()
+	check.Equal(t, "beside the first records", k.Waiting.CopiedBytes(q, 0), 0)
+	k.Expire()
+	all := k.Waiting.CopiedBytes(q, 0)
+	check.Equal(t, "the copies count", all > 0, true)
+	check.Equal(t, "the last two", k.Waiting.CopiedBytes(q, 2), all/2)
+	k.kept = waiting.Range{}
+	k.Expire()
+	check.Equal(t, "after their deletion", k.Waiting.CopiedBytes(q, 0), 0)
+}
+
 func (*keeper) Owed() []waiting.Queue { return nil }
