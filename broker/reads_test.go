@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -28,6 +29,8 @@ type coldBroker struct {
 	*testBroker
 	reads atomic.Int64
 	first header.SendMessageResponse
+	// failsInBackground lets only requests and scrapes read the queues.
+	failsInBackground atomic.Bool
 }
 
 // nearlyFull is a disk on which the status lists the largest topics.
@@ -60,9 +63,11 @@ func startCold(t *testing.T, topics int) *coldBroker {
 		check.Must(b.meta.EnsureGroup(group, true))
 		check.NoError(t, b.commit(state.OffsetPut(group, fmt.Sprint("T", i/4), i%4, 1)))
 	}
-	b.disk = vfs.Faulty(nearlyFull{}, func(op vfs.Op, _ string, _, _ int64) error {
+	b.disk = vfs.Faulty(nearlyFull{}, func(op vfs.Op, path string, _, _ int64) error {
 		if isRead := op == vfs.OpReadAt || op == vfs.OpReadDir || op == vfs.OpOpen; isRead && !isBackground() {
 			b.reads.Add(1)
+		} else if op == vfs.OpReadAt && b.failsInBackground.Load() && strings.Contains(path, "consumequeue") {
+			return errors.New("the test fails this read")
 		}
 		return nil
 	})
@@ -175,5 +180,27 @@ func TestFiguresOfAColdStoreBecomeExact(t *testing.T) {
 			}
 		}
 		check.Equal(t, "threatened messages", threatened, want)
+	})
+}
+
+func TestAClientGetsTheStartOfAQueueThatTheBackgroundHasNotSearched(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const topics = 40
+		b := startCold(t, topics)
+		for before := len(b.store.Log.Segments()); len(b.store.Log.Segments()) == before; {
+			b.client.send("Filler", 0, strings.Repeat("x", 4000))
+		}
+		for i := range int32(topics * 4) {
+			b.client.send(fmt.Sprint("T", i/4), i%4, "in the last segment")
+		}
+		time.Sleep(time.Minute)
+		b.failsInBackground.Store(true)
+		defer b.failsInBackground.Store(false)
+		b.client.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=0")
+		check.NoError(t, b.store.Clean(true))
+		synctest.Wait()
+		check.Equal(t, "the start before the search", b.store.Queues.Get("T0", 0).Min(), 0)
+		offset, _ := b.client.ok(code.GetMinOffset, &header.GetMinOffsetRequest{Topic: "T0"}, "").Ext("offset")
+		check.Equal(t, "the start that a client gets", offset, "3")
 	})
 }
