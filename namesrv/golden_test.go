@@ -74,9 +74,9 @@ func registeredWith(xs map[int]capture.Exchange, n int) func(*fixture) {
 
 func scenarios(xs map[int]capture.Exchange) []scenario {
 	return []scenario{
-		{"acting master and slave", []any{209, 210, 457, 217, 219, 214}},
+		{"acting master and slave", []any{209, 210, 457, 219, 217, 214}},
 		{"binary master and slave", []any{212, 213, 216}},
-		{"master alone", []any{212, 218, 226, 215, 219}},
+		{"master alone", []any{212, 219, 218, 226, 215}},
 		{"single topic of an unknown broker", []any{211}},
 		{"routes", []any{212, 213, queues("TopicPop", 2), queues("TopicTest", 4), 220, 221, 222, 223, 224, 225, 227, 451, 452, 314, 315}},
 		{"write permission", []any{212, 251, 252, 400, 401}},

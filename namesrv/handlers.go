@@ -100,26 +100,30 @@ func (l *listener) getRoute(r *remoting.Request, h *header.GetRouteInfoRequest) 
 	if cfg.NeedWaitForService && s.clock.Now().Sub(s.started) < time.Duration(cfg.WaitSecondsForService)*time.Second {
 		return code.New(code.SystemError, "name server not ready")
 	}
-	zone := ""
-	if strings.EqualFold(h.ZoneMode, "true") {
-		zone = strings.TrimSpace(h.ZoneName)
+	misses := &peerOf(r.Conn).misses
+	form := routeForm{
+		legacy:          r.Version < code.V4_9_4 && !h.AcceptStandardJSONOnly.Or(false),
+		isBlindFallback: misses.IsBlindFallback(h.Topic, r.Language, s.clock.Now()),
 	}
-	legacy := r.Version < code.V4_9_4 && !h.AcceptStandardJSONOnly.Or(false)
+	if strings.EqualFold(h.ZoneMode, "true") {
+		form.zone = strings.TrimSpace(h.ZoneName)
+	}
 	mark := s.roster.mark(nil)
-	text := s.view.routeAt(l.index, h.Topic, legacy, zone)
+	text := s.view.routeAt(l.index, h.Topic, form)
 	if s.warmup.active() { // Checked after the lookup, which may have seen the first registration.
 		if !r.In(s.warmup.lane) {
 			return s.warmup.lane.Redo()
 		}
 		<-s.warmup.done
 		mark = s.roster.mark(nil)
-		text = s.view.routeAt(l.index, h.Topic, legacy, zone)
+		text = s.view.routeAt(l.index, h.Topic, form)
 	}
 	if text == nil && h.Topic == proxyRetryTopic {
-		text = s.view.routeAt(l.index, rocketmq.SelfTestTopic, legacy, zone)
+		text = s.view.routeAt(l.index, rocketmq.SelfTestTopic, form)
 	}
 	if text == nil {
 		s.metrics.unknownRoutes.Inc()
+		misses.Note(s.clock.Now())
 		remark := "No topic route info in name server for the topic: " + h.Topic[:min(len(h.Topic), maxName)] +
 			"\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
 		r.Reply(code.TopicNotExist, remark, mark, nil)

@@ -18,7 +18,7 @@ import (
 
 // route is routeAt for the main listener.
 func (v *view) route(name string, legacy bool, zone string) []byte {
-	return v.routeAt(0, name, legacy, zone)
+	return v.routeAt(0, name, routeForm{legacy: legacy, zone: zone})
 }
 
 // newNamedBench returns a bench whose listener 1 is vpn, and 2 is out.
@@ -35,7 +35,7 @@ func withNames(r *Registration, own, group string) *Registration {
 }
 
 func (b *bench) addrsAt(listener int) string {
-	return fmt.Sprint(decodeRoute(b.t, b.view.routeAt(listener, "T1", false, "")).BrokerDatas[0].BrokerAddrs)
+	return fmt.Sprint(decodeRoute(b.t, b.view.routeAt(listener, "T1", routeForm{})).BrokerDatas[0].BrokerAddrs)
 }
 
 // The route of a listener is the main one with each address replaced, whatever shapes it.
@@ -61,7 +61,7 @@ func TestNamedRoutesDifferOnlyInAddresses(t *testing.T) {
 			for _, zone := range []string{"", "east"} {
 				var main, out, vpn body.TopicRouteData
 				for listener, route := range []*body.TopicRouteData{&main, &vpn, &out} {
-					if text := b.view.routeAt(listener, "T1", false, zone); text != nil {
+					if text := b.view.routeAt(listener, "T1", routeForm{zone: zone}); text != nil {
 						check.NoError(t, fastjson.Unmarshal(text, route))
 					}
 				}
@@ -108,7 +108,7 @@ func TestNamedLookupsAreCached(t *testing.T) {
 	b.join(withNames(replicaOf("a", 1, true, false), "out=x:1", ""))
 	allocs := testing.AllocsPerRun(10, func() {
 		for listener := range 3 {
-			b.view.routeAt(listener, "T1", false, "")
+			b.view.routeAt(listener, "T1", routeForm{})
 		}
 	})
 	check.Equal(t, "allocations", allocs, 0)

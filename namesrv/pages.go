@@ -36,8 +36,9 @@ type staged struct {
 
 // registrarOf marks a connection as that of a broker.
 func registrarOf(c *remoting.Conn) *registrar {
-	c.Data.CompareAndSwap(nil, &registrar{staged: map[sender]*staged{}})
-	return c.Data.Load().(*registrar)
+	p := peerOf(c)
+	p.registrar.CompareAndSwap(nil, &registrar{staged: map[sender]*staged{}})
+	return p.registrar.Load()
 }
 
 // assemble collects the pages of a registration. It reports whether reg is whole, and then has given it

@@ -251,7 +251,7 @@ func (s *Server) scan(ctx context.Context) error {
 
 // disconnected runs on the reader of a connection, so it only takes a note.
 func (s *Server) disconnected(c *remoting.Conn) {
-	if c.Data.Load() == nil {
+	if peerOf(c).registrar.Load() == nil {
 		return
 	}
 	s.closedMu.Lock()

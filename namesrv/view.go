@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -77,9 +78,16 @@ func (t *Topic) answersAt(listener, named int) *answers {
 	return &(*t.namedAnswers.Load())[listener-1]
 }
 
-// routeAt returns a listener's encoded route of a topic in standard or legacy JSON, nil if there is
-// none. zone, if not empty, keeps brokers of other zones out. The text must not be modified.
-func (v *view) routeAt(listener int, name string, legacy bool, zone string) []byte {
+// routeForm says how a client gets a route.
+type routeForm struct {
+	legacy bool   // It needs legacy JSON.
+	zone   string // If it is not empty, the brokers of other zones are left out.
+	// isBlindFallback is the verdict of routeext.Misses.
+	isBlindFallback bool
+}
+
+// routeAt returns a listener's encoded route of a topic, nil if there is none. The text must not be modified.
+func (v *view) routeAt(listener int, name string, f routeForm) []byte {
 	found, ok := v.topics.Load(name)
 	if !ok {
 		return nil
@@ -87,24 +95,29 @@ func (v *view) routeAt(listener int, name string, legacy bool, zone string) []by
 	topic, main := found.(*Topic), v.world.Load()
 	w, cached := main.at(listener), topic.answersAt(listener, len(main.named))
 	form := 0
-	if legacy {
+	if f.legacy {
 		form = 1
 	}
-	if a := cached[form].Load(); a != nil && a.world == w && zone == "" {
+	isCommon := f.zone == "" && !f.isBlindFallback
+	if a := cached[form].Load(); a != nil && a.world == w && isCommon {
 		return a.text
 	}
 	r := w.route(name, topic)
 	if len(r.BrokerDatas) == 0 {
 		return nil
 	}
-	if zone != "" {
-		w.localize(&r, zone)
-		keepZone(&r, zone)
-		return body.EncodeRoute(&r, legacy)
+	if f.zone != "" {
+		w.localize(&r, f.zone)
+		keepZone(&r, f.zone)
 	}
-	a := &answer{w, body.EncodeRoute(&r, legacy)}
-	cached[form].Store(a)
-	return a.text
+	if f.isBlindFallback {
+		routeext.WithholdQueues(&r)
+	}
+	text := body.EncodeRoute(&r, f.legacy)
+	if isCommon {
+		cached[form].Store(&answer{w, text})
+	}
+	return text
 }
 
 // route puts a topic's route together. Java: RouteInfoManager.pickupTopicRouteData.

@@ -278,7 +278,7 @@ func (run *Runner) checkHeld(ctx context.Context, topics []string, hosts map[str
 		}
 		hosts[topic] = sortedSet(hosts[topic], hostsIn(routes, o))
 		for i, route := range routes {
-			listsQueues := route.OrderTopicConf != "" && !isNoQueues(route.OrderTopicConf)
+			listsQueues := route.OrderTopicConf != "" && !routeext.IsNoQueues(route.OrderTopicConf)
 			for _, q := range route.QueueDatas {
 				if q.Perm&rocketmq.PermWrite != 0 || listsQueues {
 					return fmt.Errorf("%w: the name server %s routes sends to %q. It is Apache's, is too old, or has "+

@@ -359,7 +359,7 @@ func planShift(moves []*topicMove, targets []string) (opened, closed Placement, 
 		}
 		if hadList := t.record.List != ""; hadList {
 			lists[t.name] = adminclient.OrderList(queues)
-		} else if t.needsList { // Its list has only served to pause the sends. See noQueues.
+		} else if t.needsList { // Its list has only served to pause the sends. See needsList.
 			lists[t.name] = ""
 		}
 	}

@@ -4,22 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
-
-// noQueues returns a fixed list without a queue. Apache's name server ignores a hold, so a move also closes
-// the queues on the brokers. Several broker groups close and open one after another, and a producer
-// would hash its keys over some of them for 30 s. While this list is in the route, it uses none.
-// It must name a group of the route, or Apache's proxy keeps its old route (TopicRouteWrapper).
-func noQueues(group string) string { return group + ":0" }
-
-func isNoQueues(list string) bool {
-	return strings.HasSuffix(list, ":0") && !strings.Contains(list, ";")
-}
 
 // waitOptions leaves out of a wait the consumer groups that have been deleted, and closed queues.
 func (m *move) waitOptions(moves []*topicMove) Options {
@@ -87,7 +76,7 @@ func (m *move) stop(ctx context.Context, moves []*topicMove) error {
 	closed := Placement{}
 	for _, t := range moves {
 		if t.needsList {
-			lists[t.name] = noQueues(m.To[0])
+			lists[t.name] = routeext.NoQueues(m.To[0])
 		}
 		for name, config := range t.configs {
 			if IsWritable(config.Perm) {

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -36,7 +37,9 @@ type topicMove struct {
 	ordered string                      // The reason, or empty.
 	// undoes is set if the sends return to where they were before any key has moved.
 	undoes bool
-	// needsList is set if only a fixed list of queues can stop the sends. See noQueues.
+	// needsList is set if only a fixed list of queues can stop the sends. Apache's name server ignores a hold, so a
+	// move also closes the queues on the brokers. Several broker groups close and open one after another, and a
+	// producer would hash its keys over some of them for 30 s. With routeext.NoQueues in the route, it uses none.
 	needsList bool
 
 	failed []string // Those of senders that have failed.
@@ -126,7 +129,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 	}
 	t.record.To = p.o.To
 	t.undoes = t.record.Stage < adminclient.MoveSwitching && slices.Equal(t.record.From, p.o.To)
-	t.needsList = isNoQueues(p.orderLists[use.name])
+	t.needsList = routeext.IsNoQueues(p.orderLists[use.name])
 	p.moves = append(p.moves, t)
 	if t.undoes {
 		return

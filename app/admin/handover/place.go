@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -81,7 +82,7 @@ func (run *Runner) checkPlaced(ctx context.Context, group string, topic body.Top
 	}
 	for i, route := range routes {
 		var hidden int32
-		if held && !isNoQueues(route.OrderTopicConf) { // Castor's name server hides the permission instead.
+		if held && !routeext.IsNoQueues(route.OrderTopicConf) { // Castor's name server hides the permission instead.
 			hidden = rocketmq.PermWrite
 		}
 		if !slices.ContainsFunc(route.QueueDatas, func(q body.QueueData) bool {

@@ -1,5 +1,5 @@
 // Package routeext defines Castor's extensions of REGISTER_BROKER, which brokers write and name
-// servers read. Java's name server ignores them.
+// servers read. Java's name server ignores them. It also has the routes that keep producers from their queues.
 package routeext
 
 import (

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
 	routes "github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -222,12 +223,19 @@ func (e *exchange) unregister() {
 func (e *exchange) topicRoute(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
-	topic, err := e.relay.Cluster.Topic(ctx, e.fields.get("topic"), false)
+	name := e.fields.get("topic")
+	topic, err := e.relay.Cluster.Topic(ctx, name, false)
+	if upstream.HasCode(err, code.TopicNotExist) {
+		e.misses.Note(time.Now())
+	}
 	if err != nil {
 		e.conclude(nil, err)
 		return
 	}
 	route := *topic.Route
+	if e.misses.IsBlindFallback(name, e.language, e.since) {
+		routeext.WithholdQueues(&route)
+	}
 	addr := accessAddr(e.relay.AccessAddr, e.conn.LocalAddr())
 	route.BrokerDatas = slices.Clone(route.BrokerDatas)
 	for i, data := range route.BrokerDatas {

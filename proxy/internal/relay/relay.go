@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -72,6 +73,9 @@ type client struct {
 	caller *upstream.Caller
 	link   *upstream.Link
 	watch  *auth.Watch
+	// language is that of the first request.
+	language code.Language
+	misses   routeext.Misses
 	// oneways counts the one-way requests that have not left for their broker.
 	oneways atomic.Int64
 	// hasLinkReserved is set once reserveLink has admitted the client.
@@ -165,6 +169,7 @@ func (x *Relay) clientOf(r *remoting.Request) *client {
 	if !ok {
 		addr := message.Unmapped(r.Conn.Peer().(*net.TCPAddr).AddrPort())
 		c = &client{conn: r.Conn, caller: &upstream.Caller{Addr: addr}, watch: x.Guard.Watches.Open(r.Conn.Close)}
+		c.language = r.Language
 		c.link = x.Cluster.NewLink(remoting.Origin{Addr: addr, Language: r.Language, Version: r.Version},
 			x.filterEvents(c))
 		r.Conn.Data.Store(c)

@@ -321,6 +321,23 @@ func TestRoutesNameTheProxy(t *testing.T) {
 	}
 }
 
+func TestJavaGetsTheQueuesOfTheTemplateOnlyForAMissingTopic(t *testing.T) {
+	run(t, nil, func(c *tester) {
+		c.SetTopic("TBW102", "", body.QueueData{BrokerName: "a", Perm: 7, ReadQueueNums: 8, WriteQueueNums: 8})
+		list := func() string {
+			var route body.TopicRouteData
+			reply := c.expect(code.Success, code.GetRouteInfoByTopic, fake.Fields{"topic": "TBW102"}, "")
+			check.NoError(c, fastjson.Unmarshal(reply.Body, &route))
+			return route.OrderTopicConf
+		}
+		check.Equal(c, "at first", list(), "a:0")
+		c.expect(code.TopicNotExist, code.GetRouteInfoByTopic, fake.Fields{"topic": "new"}, "")
+		check.Equal(c, "after a missing topic", list(), "")
+		c.Pass(6 * time.Second)
+		check.Equal(c, "too late", list(), "a:0")
+	})
+}
+
 func TestABrokersRequestsReachTheClient(t *testing.T) {
 	run(t, nil, func(c *tester) {
 		const info, txn = code.GetConsumerRunningInfo, code.CheckTransactionState

@@ -2,6 +2,7 @@ package castor.interop;
 
 import static castor.interop.Kit.message;
 
+import java.lang.reflect.Field;
 import java.net.InetSocketAddress;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -10,9 +11,16 @@ import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Random;
+import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.ConcurrentSkipListSet;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.locks.Lock;
 import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.impl.factory.MQClientInstance;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendCallback;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -34,6 +42,7 @@ final class SendCases {
         Case.shared("send.async", SendCases::async),
         Case.shared("send.oneway", SendCases::oneway),
         Case.shared("send.auto-create", SendCases::autoCreate),
+        Case.shared("send.slow-lookup", SendCases::slowLookup),
         Case.shared("send.illegal-topic", SendCases::illegalTopic),
         Case.shared("send.size-limits", SendCases::sizeLimits),
         Case.shared("send.queue-selector", SendCases::queueSelector),
@@ -142,6 +151,33 @@ final class SendCases {
         Check.equal(queues, created.getReadQueueNums(), "read queues");
         Check.equal(queues, created.getWriteQueueNums(), "write queues");
         Check.equal(6, created.getPerm(), "permission");
+    }
+
+    /** A send gives up waiting for the lookup of another thread, and asks for the route of TBW102 instead. */
+    private static void slowLookup(Kit kit) throws Exception {
+        String topic = kit.topic(8);
+        DefaultMQProducer producer = kit.producer(p -> p.setPollNameServerInterval(60_000));
+        producer.setSendMsgTimeout(20_000);
+        Field field = MQClientInstance.class.getDeclaredField("lockNamesrv");
+        field.setAccessible(true);
+        Lock lookups = (Lock) field.get(producer.getDefaultMQProducerImpl().getMqClientFactory());
+        Set<Integer> sizes = new ConcurrentSkipListSet<>();
+        Callable<SendResult> send = () -> producer.send(message(topic, "x"), (queues, message, key) -> {
+            sizes.add(queues.size());
+            return queues.get(6 % queues.size());
+        }, null);
+        FutureTask<SendResult> first = new FutureTask<>(send);
+        lookups.lock();
+        new Thread(first).start();
+        Thread.sleep(4500); // The client waits 3 s for the lock before each of its two lookups.
+        lookups.unlock();
+        try {
+            first.get();
+        } catch (ExecutionException refused) {
+            Check.contains("No route info", refused.getCause().getMessage());
+        }
+        send.call();
+        Check.equal(Set.of(kit.env.castor ? 8 : 4), sizes, "the numbers of queues that the selector saw");
     }
 
     private static void illegalTopic(Kit kit) throws Exception {
