@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,12 +91,27 @@ func (s *Status) causeOfProblems() (cause *Alert) {
 			return a.concerns(&g) && g.SendProblem.Text+g.FailoverProblem.Text != ""
 		})
 		if hitsGroup && a.Name == adminext.ProcessDown {
-			return &a
+			return s.causeOfStop(&a)
 		} else if hitsGroup && cause == nil {
 			cause = &a
 		}
 	}
 	return cause
+}
+
+// causeOfStop returns the finding about a disk without room on the host of a server that is down, or else that about
+// the server. A broker cannot start on such a disk, while the other servers of its host report it.
+func (s *Status) causeOfStop(down *Alert) *Alert {
+	host, _, err := net.SplitHostPort(down.Subject)
+	if err != nil {
+		return down
+	}
+	for _, a := range s.Findings {
+		if other, _, _ := net.SplitHostPort(a.Subject); a.hasNoRoom && other == host {
+			return &a
+		}
+	}
+	return down
 }
 
 // concerns reports whether an alert, or one of its effects, is about a broker group or one of its replicas.

@@ -130,6 +130,23 @@ func TestALostHostComesBeforeTheProblemsThatItCauses(t *testing.T) {
 	check.Equal(t, "the subject can be translated", host.Summary.Args[0].(Reason).ID, "host %s")
 }
 
+func TestAFullDiskComesBeforeTheServerThatCannotStartOnIt(t *testing.T) {
+	problem := Reason{Text: "no healthy in-sync replica can take over"}
+	down := Alert{Name: adminext.ProcessDown, Subject: "h1:1"}
+	for subject, want := range map[string]string{"h1:2": adminext.DiskAlmostFull, "h3:2": adminext.ProcessDown} {
+		s := &Status{
+			Problems: []Reason{problem},
+			Groups:   []GroupStatus{{FailoverProblem: problem, Replicas: []ReplicaStatus{{Addr: "h1:1"}}}},
+			Findings: []Alert{{Name: adminext.DiskAlmostFull, Subject: subject, hasNoRoom: true}, down},
+		}
+		s.ChooseNext()
+		check.Equal(t, "with no room on "+subject, s.BriefNext(), briefOfAlert(want))
+		s.Findings[0].hasNoRoom = false
+		s.ChooseNext()
+		check.Equal(t, "with some room on "+subject, s.BriefNext(), briefOfAlert(adminext.ProcessDown))
+	}
+}
+
 func TestTheCommandOfARescueIsBuiltAnew(t *testing.T) {
 	const words = "it waits; to go on with the log of replica 3, run mqadmin electMaster -c C -bn g -b 3 --acceptLoss"
 	for text, isOurs := range map[string]bool{
