@@ -389,7 +389,7 @@ func (s *Store) Writeable() error {
 
 var (
 	errRoomKept = fmt.Errorf("%w: writes are refused, as this broker or its replicas need their last room "+
-		"to copy pending timer and half messages out of old segments before deleting those", ErrDiskFull)
+		"to copy unread and pending messages out of old segments before deleting those", ErrDiskFull)
 
 	errIncomplete = errors.New("this replica should not be master: its log lacks pending timers or open transactions " +
 		"until the master has copied them forward from older segments")
