@@ -6,9 +6,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -83,13 +85,25 @@ func isAboutTakenName(q *request, refusal reply) bool {
 	if match == nil || q.door != atProxy && q.door != atGRPC || !answeredByProxy.MatchString(q.kind.name) {
 		return false
 	}
-	namesOwner := q.names(match[1])
+	namesOwner := slices.ContainsFunc(q.parts(), func(v *value) bool {
+		return v.role == groupName && v.text == match[1]
+	})
 	if q.door == atGRPC {
 		namesOwner = nameIn(q.body, "group") == match[1]
 	}
 	return !namesOwner && slices.ContainsFunc(q.parts(), func(v *value) bool {
 		return strings.HasPrefix(strings.TrimPrefix(v.text, message.RetryPrefix), match[1]+"_")
 	})
+}
+
+func TestOnlyAGroupFieldNamesTheOwnerOfATakenName(t *testing.T) {
+	refusal := reply{text: "User:ads has no permission to access Group:a from here"}
+	for other, want := range map[role]bool{noRole: true, clientID: true, groupName: false} {
+		q := &request{kind: &kind{name: "HEART_BEAT"}, door: atProxy, body: &value{shape: &shape{}, items: []*value{
+			{shape: &shape{role: groupName}, text: "a_b"}, {shape: &shape{role: other}, text: "a"},
+		}}}
+		check.Equal(t, fmt.Sprint("with a in a field of role ", other), isAboutTakenName(q, refusal), want)
+	}
 }
 
 // atMaster returns the request as it is sent to a master. For a call of gRPC, it returns requests that need the
