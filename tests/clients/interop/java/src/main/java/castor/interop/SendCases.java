@@ -43,6 +43,7 @@ final class SendCases {
         Case.shared("send.oneway", SendCases::oneway),
         Case.shared("send.auto-create", SendCases::autoCreate),
         Case.shared("send.slow-lookup", SendCases::slowLookup),
+        Case.shared("send.slow-lookup-of-a-new-topic", SendCases::slowLookupOfANewTopic),
         Case.shared("send.illegal-topic", SendCases::illegalTopic),
         Case.shared("send.size-limits", SendCases::sizeLimits),
         Case.shared("send.queue-selector", SendCases::queueSelector),
@@ -153,15 +154,29 @@ final class SendCases {
         Check.equal(6, created.getPerm(), "permission");
     }
 
-    /** A send gives up waiting for the lookup of another thread, and asks for the route of TBW102 instead. */
     private static void slowLookup(Kit kit) throws Exception {
-        String topic = kit.topic(8);
+        Set<Integer> sizes = new ConcurrentSkipListSet<>();
+        sendBehindALookup(kit, kit.topic(8), sizes).call();
+        Check.equal(Set.of(kit.env.castor ? 8 : 4), sizes, "the numbers of queues that the selector saw");
+    }
+
+    private static void slowLookupOfANewTopic(Kit kit) throws Exception {
+        String topic = kit.name("new");
+        Callable<SendResult> send = sendBehindALookup(kit, topic, new ConcurrentSkipListSet<>());
+        kit.createTopic(topic, 4);
+        Check.equal(SendStatus.SEND_OK, send.call().getSendStatus(), "the status once the topic exists");
+    }
+
+    /**
+     * Makes a producer's first send give up waiting for the lookup of another thread, so that it asks for the route of
+     * TBW102 instead. It returns a further send. Each adds the number of queues that it sees to sizes.
+     */
+    private static Callable<SendResult> sendBehindALookup(Kit kit, String topic, Set<Integer> sizes) throws Exception {
         DefaultMQProducer producer = kit.producer(p -> p.setPollNameServerInterval(60_000));
         producer.setSendMsgTimeout(20_000);
         Field field = MQClientInstance.class.getDeclaredField("lockNamesrv");
         field.setAccessible(true);
         Lock lookups = (Lock) field.get(producer.getDefaultMQProducerImpl().getMqClientFactory());
-        Set<Integer> sizes = new ConcurrentSkipListSet<>();
         Callable<SendResult> send = () -> producer.send(message(topic, "x"), (queues, message, key) -> {
             sizes.add(queues.size());
             return queues.get(6 % queues.size());
@@ -176,8 +191,7 @@ final class SendCases {
         } catch (ExecutionException refused) {
             Check.contains("No route info", refused.getCause().getMessage());
         }
-        send.call();
-        Check.equal(Set.of(kit.env.castor ? 8 : 4), sizes, "the numbers of queues that the selector saw");
+        return send;
     }
 
     private static void illegalTopic(Kit kit) throws Exception {
