@@ -45,8 +45,9 @@ func (m *Misses) IsBlindFallback(topic string, language code.Language, now time.
 	return last == nil || now.Sub(*last) > fallbackWindow
 }
 
-// WithholdQueues makes the answer to a blind fallback. That send fails, and the next looks its topic up again. Tools
-// ask in the same way, so the route keeps all that they read.
+// WithholdQueues makes the answer to a blind fallback. That send fails, and each later one looks its topic up again.
+// The producer never returns to the template, so it cannot create that topic if it is really missing. A refusal would
+// avoid that, but tools and createTopic ask in the same way, and need the rest of the route.
 func WithholdQueues(route *body.TopicRouteData) {
 	if len(route.BrokerDatas) > 0 {
 		route.OrderTopicConf = NoQueues(route.BrokerDatas[0].BrokerName)
