@@ -2,11 +2,11 @@ package status
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
@@ -102,12 +102,8 @@ func (s *Status) causeOfProblems() (cause *Alert) {
 // causeOfStop returns the finding about a disk without room on the host of a server that is down, or else that about
 // the server. A broker cannot start on such a disk, while the other servers of its host report it.
 func (s *Status) causeOfStop(down *Alert) *Alert {
-	host, _, err := net.SplitHostPort(down.Subject)
-	if err != nil {
-		return down
-	}
 	for _, a := range s.Findings {
-		if other, _, _ := net.SplitHostPort(a.Subject); a.hasNoRoom && other == host {
+		if a.hasNoRoom && adminclient.HostOf(a.Subject) == adminclient.HostOf(down.Subject) {
 			return &a
 		}
 	}
