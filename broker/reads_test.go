@@ -193,7 +193,6 @@ func TestAClientGetsTheStartOfAQueueThatTheBackgroundHasNotSearched(t *testing.T
 		for i := range int32(topics * 4) {
 			b.client.send(fmt.Sprint("T", i/4), i%4, "in the last segment")
 		}
-		time.Sleep(time.Minute)
 		b.failsInBackground.Store(true)
 		defer b.failsInBackground.Store(false)
 		b.client.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=0")
